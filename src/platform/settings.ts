@@ -54,9 +54,9 @@ export function valueOf({ settings }: Pick<UsedSettings, 'settings'>, name: stri
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
 
-/** Reads a Boolean setting, which Go accepts as `1`, `t` or `true` in several cases. */
+/** Reads a Boolean setting. It accepts what Go's flags and YAML 1.1 take for true. */
 export function isSet(used: Pick<UsedSettings, 'settings'>, name: string): boolean {
-  return /^[1t]/i.test(valueOf(used, name) ?? '');
+  return /^(?:1|t|true|y|yes|on)$/i.test(valueOf(used, name) ?? '');
 }
 
 export function configFileOf(settings: readonly Setting[]): string | undefined {

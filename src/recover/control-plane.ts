@@ -27,7 +27,7 @@ import {
   manifestOf,
 } from '../platform/service/static-pods.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal, keepOriginal } from './journal.ts';
+import { copiesDirectoryOf, type Journal, keepOriginal, type RebuildJournal } from './journal.ts';
 import { urlOf } from './kubeadm/client.ts';
 import { dataReaderOf } from './kubeadm/cluster-data.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';
@@ -36,10 +36,7 @@ import { KUBELET_CONFIG } from './kubeadm/kubelet.ts';
 import { describePod, PODS } from './kubeadm/manifests.ts';
 import { hasLostAddress, PKI, planRebuild } from './kubeadm/rebuild.ts';
 import { registerControlPlane } from './kubeadm/register.ts';
-import { locationOf } from './next-steps.ts';
-import { isRunning } from './old-cluster.ts';
-import type { Situation } from './situation.ts';
-import type { RecoveryStep } from './steps.ts';
+import type { StepWork } from './steps.ts';
 import type { FixedSource, NewControlPlane } from './types.ts';
 
 export interface ControlPlaneOptions {
@@ -104,16 +101,6 @@ export async function readNewHostMember(): Promise<LocalMember> {
     pods: CONTROL_PLANE,
     dependents: [],
   };
-}
-
-/** A running member would have the newest data and all keys, and this host cannot even query it. */
-export async function refuseRunningMembers({ current, stored }: Situation): Promise<void> {
-  const running = [...current.members, ...(stored?.members ?? [])].find(isRunning);
-  if (running === undefined || (await locateManifest('etcd')) !== undefined) return;
-  throw refused(
-    `${locationOf(running)} is still running, so a new host must not rebuild its cluster`,
-    'run `etcd-warden recover` there, and add this host with `kubeadm join`. Or turn that host off',
-  );
 }
 
 /** Receives the database of the source in a scratch file, and plans the control plane from it. */
@@ -194,16 +181,15 @@ export function saveControlPlane(journal: Journal, { files }: PlannedControlPlan
 }
 
 /** Before the data was read, the connection was that of kubeadm's defaults. */
-export function withControlPlane(context: RecoverContext, { member, rebuild }: Journal): RecoverContext {
+export function withControlPlane(context: RecoverContext, { member, rebuild }: RebuildJournal): RecoverContext {
   const { cluster } = context;
-  if (rebuild?.controlPlane === undefined) return context;
+  if (rebuild.controlPlane === undefined) return context;
   const { endpoints: _endpoints, ...tls } = connectionIn(rebuild.controlPlane.certificatesDir);
   return withCluster(context, { ...cluster, endpoints: [member.localUrl], tls: { ...cluster.tls, ...tls } });
 }
 
 /** The manifests are written as those of stopped pods. That of etcd comes last, because it marks the host as set up. */
-export const INSTALL_STEP: RecoveryStep = {
-  name: 'control-plane',
+export const INSTALL_STEP: StepWork<RebuildJournal> = {
   title: 'write the certificates, kubeconfigs, manifests and kubelet settings, and restart the kubelet',
   async run(journal, { signal }) {
     const paths = await installFiles(savedFilesOf(journal));
@@ -211,7 +197,7 @@ export const INSTALL_STEP: RecoveryStep = {
     for (const pod of PODS.toReversed()) {
       const path = heldPathOf(pod);
       await keepOriginal(journal, path);
-      await writeEdit({ path, text: journal.rebuild!.controlPlane!.manifests[pod] }, signal);
+      await writeEdit({ path, text: journal.rebuild.controlPlane!.manifests[pod] }, signal);
       await chmod(path, 0o600);
     }
     await runCommand('systemctl', ['enable', 'kubelet'], signal);
@@ -220,19 +206,18 @@ export const INSTALL_STEP: RecoveryStep = {
   },
 };
 
-export const REGISTER_STEP: RecoveryStep = {
-  name: 'register-node',
+export const REGISTER_STEP: StepWork<RebuildJournal> = {
   title: 'wait for the Node of this host, and mark it as a control-plane node',
   async run({ rebuild }, { signal }) {
-    const { name, oldServer, server } = rebuild!.controlPlane!;
-    await registerControlPlane(rebuild!.controlPlane!, { timeoutMs: START_TIMEOUT_MS, signal });
+    const { name, oldServer, server } = rebuild.controlPlane!;
+    await registerControlPlane(rebuild.controlPlane!, { timeoutMs: START_TIMEOUT_MS, signal });
     return [`${name} is a control-plane node`, ...(oldServer === undefined ? [] : [`the cluster publishes ${server} as its address`])];
   },
 };
 
 /** The pods must be stopped. */
 export async function uninstallControlPlane(journal: Journal, signal: AbortSignal): Promise<void> {
-  if (journal.rebuild?.controlPlane === undefined) return;
+  if (journal.mode !== 'rebuild' || journal.rebuild.controlPlane === undefined) return;
   await uninstallFiles(savedFilesOf(journal));
   await controlKubelet('restart', signal);
 }

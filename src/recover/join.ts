@@ -4,7 +4,7 @@ import { asError, usageError, WardenError } from '../errors.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
-import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../format/succession.ts';
+import type { Succession } from '../format/succession.ts';
 import { findFreshStartObstacle } from '../local-data/data-dir.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { findObstacles } from '../member/replace/local/obstacles.ts';
@@ -19,22 +19,21 @@ import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 import { accessAt, type RecoverContext } from './context.ts';
+import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
+import { joinOrder } from './decide/order.ts';
+import type { GatheredFacts, OldMember, Target } from './decide/types.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
 import { listOldData } from './host/old-data.ts';
 import { checkJoinEdits, managerOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { type Journal, saveJournal } from './journal.ts';
-import { majorityOf } from './old-cluster.ts';
+import { type JoinJournal, saveJournal } from './journal.ts';
 import { openLocalReplace } from './repair.ts';
-import type { Situation } from './situation.ts';
-import { readySteps, type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
+import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
 import { storedSuccessions } from './succession.ts';
 import { isAnnounced } from './waiting.ts';
 
 const POLL_MS = 500;
 const READ_TIMEOUT_MS = 3_000;
-/** A recovered member serves clients a moment before it has its record, and a recovery announces itself after its checks. */
-const GRACE_MS = 20_000;
 const MAX_FAILURES = 5;
 /** These pass while the cluster grows. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
@@ -49,25 +48,14 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'refused',
 ]);
 
-export interface JoinProposal {
-  readonly endpoint: string;
-  /** Undefined if the new cluster does not run yet. */
-  readonly succession: Succession | undefined;
-  readonly endsQuorum: boolean;
-  /** What this member has that the new cluster lacks. */
-  readonly newer: string | undefined;
-  readonly edits: readonly string[];
-  readonly warnings: readonly string[];
-}
-
 /**
  * Accepts the name of an old member, a host, `host:port` or a URL.
  * @throws WardenError `usage` if it names this host's member
  */
-export function endpointOf(host: string, { member, current }: Pick<Situation, 'member' | 'current'>): string {
+export function endpointOf(host: string, member: LocalMember, members: readonly OldMember[]): string {
   const text = host.trim();
   const isBare = isIPv6(text) || /^(?:\[[^\]]*\]|[^:/]*)$/.test(text);
-  const named = current.members.find(({ name }) => name.toLowerCase() === text.toLowerCase());
+  const named = members.find(({ name }) => name.toLowerCase() === text.toLowerCase());
   const given = (): string => {
     const { secure } = parseEndpoint(member.clientUrl, false);
     if (!isBare) return parseEndpoint(text, secure).url;
@@ -79,13 +67,6 @@ export function endpointOf(host: string, { member, current }: Pick<Situation, 'm
   return endpoint;
 }
 
-/** What runs at the endpoint. */
-type Target =
-  | { readonly kind: 'silent'; readonly reason: string }
-  | { readonly kind: 'same' | 'unrelated'; readonly clusterId: string }
-  | { readonly kind: 'successor'; readonly succession: Succession };
-
-/** @throws WardenError `refused` while it is undecided which of the two clusters counts */
 async function readTarget(endpoint: string, member: LocalMember, known: readonly Succession[], context: RecoverContext): Promise<Target> {
   const { signal, cluster } = context;
   const served = await withTimeout(READ_TIMEOUT_MS, signal, (limited) =>
@@ -93,86 +74,52 @@ async function readTarget(endpoint: string, member: LocalMember, known: readonly
   ).catch(asError);
   signal.throwIfAborted();
   if (served instanceof WardenError && ['tls-failed', 'permission-denied', 'login-failed'].includes(served.code)) throw served;
-  if (served instanceof Error) return { kind: 'silent', reason: served.message };
-  const { clusterId, own } = served;
-  if (clusterId === member.identity?.clusterId) return { kind: 'same', clusterId };
-  // Only the cluster's own records count as a claim. The others can add a dispute or a choice.
-  const claims = mergeSuccessions([...served.records, ...known.filter(({ id }) => served.records.some((each) => each.id === id))]);
-  // A member without data is known only by its name and address.
-  const lists = ({ members }: Succession): boolean =>
-    members.some(({ name, peerUrls }) => name === member.name && peerUrls.some((url) => member.peerUrls.includes(url)));
-  const predecessor = member.identity?.clusterId ?? claims.findLast(lists)?.predecessor;
-  if (own === undefined || predecessor === undefined) return { kind: 'unrelated', clusterId };
-  const related = successionsAround(claims, predecessor);
-  const disputed = related.find((each) => each.predecessor === predecessor && each.withdrawn !== true && winnerOf(each) !== each.successor);
-  if (supersededBy(related, predecessor) === clusterId)
-    return {
-      kind: 'successor',
-      succession: related.findLast((each) => each.predecessor === predecessor && each.withdrawn !== true) ?? own,
-    };
-  if (disputed === undefined) return { kind: 'unrelated', clusterId };
-  throw winnerOf(disputed) === undefined
-    ? refused(
-        `cluster ${predecessor} kept its quorum during the recovery, so the recovery may have been the mistake`,
-        '`etcd-warden doctor` shows the writes of both sides. Run `etcd-warden accept-cluster` on the side that you keep',
-      )
-    : refused(`an operator chose cluster ${predecessor} over the recovered one`, `run \`etcd-warden recover --undo\` on ${disputed.host}`);
+  if (served instanceof Error) return { kind: 'unreachable', reason: served.message };
+  return targetOf(served, { ...member, clusterId: member.identity?.clusterId }, known);
 }
 
-function unrelatedError(endpoint: string, clusterId: string, { name, identity }: LocalMember): WardenError {
-  return refused(
-    `cluster ${clusterId} at ${endpoint} has no record that it supersedes ${identity === undefined ? `a cluster with the member ${name}` : `cluster ${identity.clusterId}`}`,
-    'check the host after --join. To add this host to that cluster anyway, use `etcd-warden member add`',
-  );
-}
-
-/**
- * @param journal the one that would be saved after the question
- * @param hasJoined an earlier `--join` on this host has made the member what it is
- * @returns undefined if the member is in that cluster already
- */
-export async function proposeJoin(
-  situation: Situation,
-  { journal, hasJoined }: { readonly journal: Journal; readonly hasJoined: boolean },
+/** Also checks whether the recovery is contested. Call it before the old member is stopped, because running members are the evidence. */
+export async function probeTarget(
+  endpoint: string,
+  member: LocalMember,
+  known: readonly Succession[],
   context: RecoverContext,
-): Promise<JoinProposal | undefined> {
-  const { member, quorum, successions, disk } = situation;
-  const { signal } = context;
-  const { endpoint } = journal.joining!;
-  const isHealthy = quorum?.view.alarms.length === 0 && quorum.view.members.some((each) => situation.probe.isSelf(each) && each.reachable);
-  let target: Target;
-  for (const deadlineMs = performance.now() + GRACE_MS; ; await wait(POLL_MS, signal)) {
-    target = await readTarget(endpoint, member, successions, context);
-    const isRepeated = target.kind === 'same' && hasJoined && isHealthy && !(await isAnnounced(quorum.access, target.clusterId, context));
-    if (target.kind !== 'unrelated' && !isRepeated) break;
-    if (performance.now() < deadlineMs) continue;
-    if (target.kind === 'unrelated') throw unrelatedError(endpoint, target.clusterId, member);
-    return undefined;
-  }
-  if (target.kind === 'successor') {
-    const reach = { access: accessAt(context, endpoint), keyPrefix: context.cluster.keyPrefix, stores: context.inputs.stores };
-    const refusal = await findJoinRefusal(reach, target.succession, context);
-    if (refusal !== undefined) throw refusal;
-  }
-  const warnings = await checkHost(member, { joins: true, databaseBytes: disk?.databaseBytes }, context);
-  const edits = await checkJoinEdits(member, signal);
-  const [obstacle] = await findObstacles(member, managerOf(journal), signal);
-  if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');
-  const noRoom = await findFreshStartObstacle(member, disk?.databaseBytes ?? 0, signal);
-  if (noRoom !== undefined) throw refused(noRoom.message, noRoom.hint);
-  const healthy = (quorum?.view.members ?? []).filter(({ readMs }) => readMs !== undefined);
-  const succession = target.kind === 'successor' ? target.succession : undefined;
+): Promise<Omit<GatheredFacts['target'], 'isFinal'>> {
+  const found = await readTarget(endpoint, member, known, context);
+  const reach = { access: accessAt(context, endpoint), keyPrefix: context.cluster.keyPrefix, stores: context.inputs.stores };
+  const refusal = found.kind === 'successor' ? await findJoinRefusal(reach, found.succession, context) : undefined;
   return {
     endpoint,
-    succession,
-    endsQuorum: healthy.some((each) => situation.probe.isSelf(each)) && healthy.length <= majorityOf(quorum!.view.members),
-    newer: succession && (await describeNewer(member, succession, signal)),
-    edits,
-    warnings,
+    found: refusal === undefined ? found : { kind: 'barred', refusal },
+    isAnnounced: found.kind === 'same' && (await isAnnounced(endpoint, found.clusterId, context)),
   };
 }
 
-async function describeNewer(member: LocalMember, { source }: Succession, signal: AbortSignal): Promise<string | undefined> {
+export interface JoinCheck {
+  /** The files with settings that will change. */
+  readonly edits: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Tries what the steps will need.
+ * @param databaseBytes undefined if an earlier run has begun to replace the data
+ * @throws WardenError `refused`
+ */
+export async function checkJoin(journal: JoinJournal, databaseBytes: number | undefined, context: RecoverContext): Promise<JoinCheck> {
+  const { member } = journal;
+  const { signal } = context;
+  const warnings = await checkHost(member, { joins: true, databaseBytes, isResumed: databaseBytes === undefined }, context);
+  if (databaseBytes === undefined) return { edits: [], warnings };
+  const edits = await checkJoinEdits(member, signal);
+  const [obstacle] = await findObstacles(member, managerOf(journal), signal);
+  if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');
+  const noRoom = await findFreshStartObstacle(member, databaseBytes, signal);
+  if (noRoom !== undefined) throw refused(noRoom.message, noRoom.hint);
+  return { edits, warnings };
+}
+
+export async function describeNewer(member: LocalMember, { source }: Succession, signal: AbortSignal): Promise<string | undefined> {
   const { revision, waiting = 0, time } = (await inspectDisk(member, signal)) ?? {};
   if (revision === undefined || BigInt(revision) + BigInt(waiting) <= BigInt(source.revision)) return undefined;
   const ahead = BigInt(revision) - BigInt(source.revision);
@@ -183,24 +130,18 @@ async function describeNewer(member: LocalMember, { source }: Succession, signal
   return `the old data of ${member.name} ${ahead > 0n ? 'has' : 'may have'} writes that the recovered data lacks: ${parts.join(' and ')}, until ${time}`;
 }
 
-export function joinSteps(member: LocalMember, endpoint: string): RecoveryStep[] {
-  const host = hostOf(endpoint);
-  return [
-    ...stopSteps(member),
-    { name: 'wait', title: `wait until the recovered cluster runs on ${host}`, run: waitForSuccessor },
-    {
-      name: 'join',
-      title: `move the old data aside, join as a learner, get promoted, and compare hashes`,
-      run: joinSuccessor,
-    },
-    ...startClientsSteps(member),
-    ...readySteps(member),
-  ];
+export function joinSteps({ member, joining, done }: JoinJournal): RecoveryStep<JoinJournal>[] {
+  const work = {
+    ...hostWorkOf(member),
+    wait: { title: `wait until the recovered cluster runs on ${hostOf(joining.endpoint)}`, run: waitForSuccessor },
+    join: { title: 'move the old data aside, join as a learner, get promoted, and compare hashes', run: joinSuccessor },
+  };
+  return stepsOf(joinOrder(member), work, done);
 }
 
-async function waitForSuccessor(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
-  const { endpoint } = journal.joining!;
+  const { endpoint } = journal.joining;
   const { signal, waitMs } = context;
   const known = [...journal.earlier, ...storedSuccessions(context)];
   const disk = await inspectDisk(member, signal);
@@ -208,6 +149,7 @@ async function waitForSuccessor(journal: Journal, context: RecoverContext): Prom
   const deadlineMs = performance.now() + waitMs;
   for (let isFirst = true; ; isFirst = false) {
     const target = await readTarget(endpoint, member, known, context);
+    if (target.kind === 'barred') throw target.refusal;
     if (target.kind === 'successor') {
       journal.newer = await describeNewer(member, target.succession, signal);
       return [`${target.succession.host} has recovered the cluster`];
@@ -217,9 +159,9 @@ async function waitForSuccessor(journal: Journal, context: RecoverContext): Prom
         `\n${member.name} is stopped. If \`recover\` has not started yet, add this to it, so that it compares the data:\n\n    --survivor ${journal.survivor}\n`,
       );
     if (performance.now() > deadlineMs) {
-      const found = target.kind === 'silent' ? target.reason : `cluster ${target.clusterId} responds there`;
+      const found = target.kind === 'unreachable' ? target.reason : `cluster ${target.clusterId} responds there`;
       throw new WardenError('timeout', `no recovered cluster appeared at ${endpoint} within ${formatDurationShort(waitMs)}: ${found}`, {
-        hint: `${member.name} stays stopped. Run the same command to keep waiting, or \`etcd-warden recover --undo\` to start it again`,
+        hint: waitedInVainHint(endpoint),
       });
     }
     context.progress({ step: 'wait', message: `waiting for the recovered cluster at ${endpoint}` });
@@ -228,13 +170,15 @@ async function waitForSuccessor(journal: Journal, context: RecoverContext): Prom
 }
 
 /** etcd takes one learner at a time, so hosts that join together wait for each other. */
-async function joinSuccessor(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
-  const { endpoint } = journal.joining!;
+  const { endpoint } = journal.joining;
   const { signal } = context;
   const target = await readTarget(endpoint, member, [...journal.earlier, ...storedSuccessions(context)], context);
-  if (target.kind === 'silent') throw new WardenError('unreachable', target.reason);
-  if (target.kind !== 'successor') throw unrelatedError(endpoint, target.clusterId, member);
+  if (target.kind === 'unreachable') throw new WardenError('unreachable', target.reason);
+  if (target.kind === 'barred') throw target.refusal;
+  if (target.kind !== 'successor')
+    throw unrelatedRefusal(endpoint, { ...target, kind: 'unrelated', predecessor: member.identity?.clusterId }, member);
   const deadlineMs = performance.now() + context.waitMs;
   for (let failures = 0; ; await wait(POLL_MS, signal)) {
     try {
@@ -245,7 +189,7 @@ async function joinSuccessor(journal: Journal, context: RecoverContext): Promise
         const name = pending.name || hostOf(pending.peerUrls[0] ?? '');
         if (performance.now() > deadlineMs)
           throw new WardenError('timeout', `${name} did not finish joining`, {
-            hint: `finish its \`recover --join\`, or remove it with \`${command('etcd-warden', 'member', 'list')}\` and \`member remove\`; then run the same command again`,
+            hint: `finish its \`recover --join\`, or remove it with \`${command('etcd-warden', 'member', 'list')}\` and \`member remove\``,
           });
         context.progress({ step: 'join', message: `waiting until ${name} has joined` });
         failures = 0;
@@ -258,8 +202,8 @@ async function joinSuccessor(journal: Journal, context: RecoverContext): Promise
   }
 }
 
-async function addAndPromote(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
-  const { task } = await openLocalReplace(journal, { endpoints: [journal.joining!.endpoint], isListed: false }, context);
+async function addAndPromote(journal: JoinJournal, context: RecoverContext): Promise<StepNote[]> {
+  const { task } = await openLocalReplace(journal, { endpoints: [journal.joining.endpoint], isListed: false }, context);
   try {
     journal.successor = hex(task.preview.clusterId);
     await saveJournal(journal);
@@ -271,7 +215,7 @@ async function addAndPromote(journal: Journal, context: RecoverContext): Promise
   }
 }
 
-async function newerDataNotes(journal: Journal): Promise<StepNote[]> {
+async function newerDataNotes(journal: JoinJournal): Promise<StepNote[]> {
   const [dataDir, walDir] = await listOldData(journal);
   if (dataDir === undefined || journal.newer === undefined) return [];
   const save = command('etcd-warden', 'export', dataDir, 'old.db', ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));

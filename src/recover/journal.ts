@@ -14,66 +14,66 @@ import { stampOf } from '../local-data/moved-away.ts';
 import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
+import { othersOf } from './decide/members.ts';
+import { WAITING_STEP } from './decide/progress.ts';
+import type { PastJoin, PastRebuild, RunProgress } from './decide/types.ts';
 import { listMovedData } from './host/old-data.ts';
 import type { LocalMember } from './host/types.ts';
-import type { Joining, Rebuild } from './types.ts';
+import type { Rebuild } from './types.ts';
 
 const SCHEMA = 1;
 
-export interface Journal {
+interface JournalBase extends RunProgress {
   readonly schema: number;
   /** When it started, as in the names of the data that it moves aside. */
   readonly stamp: string;
   readonly member: LocalMember;
-  /** What was decided at the question. A repair has neither, and its journal is never saved. */
-  readonly rebuild?: Rebuild;
-  readonly joining?: Joining;
   /** The successions that were known when it started. */
   readonly earlier: readonly Succession[];
   /** The data that had been moved aside before it started. */
   readonly movedBefore: readonly string[];
-  /** The finished steps, including those of an undo. */
-  done: string[];
-  state: 'running' | 'finished' | 'undoing' | 'undone';
-  /** An unfinished run before it had stopped the member or its clients. */
-  wasStopped?: boolean;
   /** Each file that was changed, with the copy of the original. A file that was created has none. */
   files: { readonly path: string; readonly copy: string | undefined }[];
   /** The edits that move etcd to its private address, until they are taken back. */
   temporary?: readonly (FileEdit & { readonly before: string | undefined })[] | undefined;
-  /** The ID of the new cluster, in hex. */
-  successor?: string;
+}
+
+export interface RebuildJournal extends JournalBase, PastRebuild {
+  readonly rebuild: Rebuild;
   restoreRecord?: RestoreRecord;
   /** How many of its keys are etcd-warden's own. */
   ownKeyCount?: number;
-  /** What the old data of a joining member has that the new cluster lacks. */
+  successions?: readonly Succession[];
+}
+
+export interface JoinJournal extends JournalBase, PastJoin {
+  /** What the old data of the member has that the new cluster lacks. */
   newer?: string | undefined;
   /** The `--survivor` value of that data. */
   survivor?: string;
-  successions?: readonly Succession[];
-  /** The stores have yet to receive the succession and a backup, or the withdrawal. */
-  owesStores?: boolean;
 }
 
-export async function newJournal(
-  member: LocalMember,
-  decided: Pick<Journal, 'rebuild' | 'joining' | 'earlier'>,
-  now: Date,
-): Promise<Journal> {
+/** It is never saved: a replacement keeps its progress in the cluster. */
+export interface RepairJournal extends JournalBase {
+  readonly mode: 'repair';
+}
+
+export type SavedJournal = RebuildJournal | JoinJournal;
+export type Journal = SavedJournal | RepairJournal;
+
+/** Returns the fields that the journals of all modes start with. */
+export async function newJournal(member: LocalMember, earlier: readonly Succession[], now: Date): Promise<JournalBase> {
   const movedBefore = await listMovedData(member);
-  return { schema: SCHEMA, stamp: stampOf(now), member, ...decided, movedBefore, done: [], state: 'running', files: [] };
+  return { schema: SCHEMA, stamp: stampOf(now), member, earlier, movedBefore, done: [], state: 'running', files: [] };
 }
 
-/** Whether an unfinished run keeps etcd or its clients stopped. */
-export function hasStoppedHost(journal: Journal | undefined): boolean {
-  if (journal === undefined || journal.state === 'finished' || journal.state === 'undone') return false;
-  const { done, state, wasStopped = false } = journal;
-  if (state === 'undoing') return true;
-  return (
-    (wasStopped || done.includes('stop-clients') || done.includes('stop-etcd')) &&
-    !done.includes('start-clients') &&
-    !done.includes('record')
-  );
+/** A journal without a mode recorded a change only after its step, so the step that was due counts as begun. Pure. */
+export function withMode(stored: SavedJournal | Omit<RebuildJournal, 'mode'> | Omit<JoinJournal, 'mode'>): SavedJournal {
+  if ('mode' in stored) return stored;
+  if ('joining' in stored) return { ...stored, mode: 'join', wasStopped: true };
+  const { done, rebuild, wasStopped = false } = stored;
+  const wasWaiting = othersOf(rebuild.clusters).length > 0 && !done.includes(WAITING_STEP);
+  return { ...stored, mode: 'rebuild', wasStopped: wasStopped || !wasWaiting, mayHaveServed: done.includes('check') };
 }
 
 type Owner = Pick<LocalMember, 'platform' | 'unit'>;
@@ -88,11 +88,11 @@ export function copiesDirectoryOf({ stamp }: Journal): string {
 }
 
 /** @throws WardenError `disk-failed`, `newer-schema` */
-export async function readJournal(owner: Owner): Promise<Journal | undefined> {
+export async function readJournal(owner: Owner): Promise<SavedJournal | undefined> {
   const path = pathOf(owner);
-  let journal: Journal;
+  let journal: Parameters<typeof withMode>[0];
   try {
-    journal = JSON.parse(await readFile(path, 'utf8')) as Journal;
+    journal = JSON.parse(await readFile(path, 'utf8')) as typeof journal;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new WardenError('disk-failed', `cannot read the record of an earlier recovery, ${path}: ${asError(error).message}`, {
@@ -100,14 +100,14 @@ export async function readJournal(owner: Owner): Promise<Journal | undefined> {
       cause: error,
     });
   }
-  if (journal.schema === SCHEMA) return journal;
+  if (journal.schema === SCHEMA) return withMode(journal);
   throw new WardenError('newer-schema', `${path} has schema ${journal.schema}, and this release knows only ${SCHEMA}`, {
     hint: 'use the release of etcd-warden that started that recovery',
   });
 }
 
 export async function saveJournal(journal: Journal): Promise<void> {
-  if (journal.rebuild === undefined && journal.joining === undefined) return;
+  if (journal.mode === 'repair') return;
   await writeDurably(pathOf(journal.member), JSON.stringify(journal, undefined, 2), 0o600);
 }
 

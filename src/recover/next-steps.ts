@@ -2,19 +2,15 @@
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { restartCaches } from '../restore/plan/steps.ts';
 import { hostOf } from '../restore/plan/shell.ts';
-import { memberLocation, type Step, WHERE_PHRASES } from '../step.ts';
+import { type Step, WHERE_PHRASES } from '../step.ts';
 import { command } from '../util/quote.ts';
+import { locationOf, othersOf } from './decide/members.ts';
+import type { OldMember } from './decide/types.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal } from './journal.ts';
+import { copiesDirectoryOf, type Journal, type RebuildJournal } from './journal.ts';
 import type { EndpointCheck } from './kubeadm/api-server.ts';
 import { newHostCommands } from './kubeadm/new-hosts.ts';
 import { stepsAfterNewControlPlane } from './kubeadm/rebuild-text.ts';
-import { othersOf } from './old-cluster.ts';
-import type { OldMember } from './types.ts';
-
-export function locationOf({ name, peerUrls }: Pick<OldMember, 'name' | 'peerUrls'>): string {
-  return memberLocation(name, hostOf(peerUrls[0] ?? ''));
-}
 
 /** A bare host is enough if both members use the same scheme and port. */
 export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flags: readonly string[]): string {
@@ -33,19 +29,17 @@ export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flag
 }
 
 export interface Aftermath {
-  /** Where the old data is. */
-  readonly kept: readonly string[];
   readonly endpoint: EndpointCheck | undefined;
   /** The flags that a command on another host needs. */
   readonly flags: readonly string[];
 }
 
-export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: Aftermath): { next: Step[]; later: Step[] } {
+export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, flags }: Aftermath): { next: Step[]; later: Step[] } {
   const { member } = journal;
-  const { clusters, running, controlPlane } = journal.rebuild!;
+  const { clusters, running, controlPlane } = journal.rebuild;
   const others = othersOf(clusters);
   const absent = others.filter(({ name }) => !running.includes(name));
-  const later = [...(absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags)), ...cleanUpSteps(journal, kept)];
+  const later = absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags);
   const next = [
     ...endpointSteps(endpoint, absent, member),
     ...(controlPlane === undefined ? [] : stepsAfterNewControlPlane(controlPlane)),
@@ -87,16 +81,16 @@ function endpointSteps(check: EndpointCheck | undefined, absent: readonly OldMem
     : [{ title: actions.join(', and '), why: found, where: 'the load balancer or DNS', commands: [], decision: true }];
 }
 
-export function restartSteps({ member, rebuild, restoreRecord }: Journal, after: 'recovered' | 'undone'): Step[] {
+export function restartSteps({ member, rebuild, restoreRecord }: RebuildJournal, after: 'recovered' | 'undone'): Step[] {
   const isBumped = after === 'recovered' && restoreRecord?.raisedFrom !== undefined;
   const others: Step = {
-    title: `restart ${rebuild?.kubernetes === true ? 'the API servers, controller managers and schedulers of other hosts' : 'the clients that watch or cache keys'}`,
+    title: `restart ${rebuild.kubernetes ? 'the API servers, controller managers and schedulers of other hosts' : 'the clients that watch or cache keys'}`,
     why: isBumped ? 'they hold the state of the old cluster' : 'they may have seen higher revisions, and would miss changes',
     where: WHERE_PHRASES.sameClients,
     commands: [],
     decision: true,
   };
-  if (rebuild?.kubernetes !== true) return [others];
+  if (!rebuild.kubernetes) return [others];
   const { title, why, where, commands, notes } = restartCaches({ raised: isBumped ? 'yes' : 'no' }, 'API servers');
   const caches = { title, why, where, commands, notes: rebuild.source.kind === 'disk' || after === 'undone' ? [] : notes.slice(1) };
   return member.platform === 'kubeadm' && after === 'recovered' ? [caches] : [others, caches];

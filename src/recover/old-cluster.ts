@@ -1,5 +1,5 @@
 /** Finds the members of the cluster that this host belongs to, and what runs at their addresses. Changes nothing. */
-import { asError, WardenError } from '../errors.ts';
+import { asError, errorDetails, type ErrorDetails, WardenError } from '../errors.ts';
 import { accessOf, accessThrough } from '../etcd/client/access.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { probePort } from '../etcd/cluster/port-state.ts';
@@ -7,15 +7,32 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
+import type { Claim } from '../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import { type Sighting, sightMembers } from '../succession/sightings.ts';
 import { withTimeout } from '../util/timeouts.ts';
+import { fetchClaim } from './claim-port.ts';
 import type { RecoverContext } from './context.ts';
+import { majorityOf } from './decide/members.ts';
+import type { Observation, OldCluster, OldMember, Read } from './decide/types.ts';
 import { withHostOf } from './host/local-member.ts';
 import type { LocalMember } from './host/types.ts';
-import type { OldCluster, OldMember } from './types.ts';
 
 const LIST_TIMEOUT_MS = 3_000;
+/** With these errors, a member says that it has no quorum, or does not serve at all. */
+const NO_QUORUM_CODES: ReadonlySet<string> = new Set(['no-quorum', 'login-needs-quorum', 'request-timed-out', 'timeout', 'unreachable']);
+
+/** What the stores, or an earlier run, know about other recoveries. */
+export interface Recorded {
+  readonly successions: readonly Succession[];
+  readonly claims: readonly Claim[];
+}
+
+export interface Reads {
+  readonly reads: readonly Read[];
+  /** Set if a read has succeeded. */
+  readonly quorum: { readonly view: ClusterView; readonly access: ClusterAccess } | undefined;
+}
 
 /** Asks each address only once, because every host that is off costs a timeout. */
 export class AddressProbe {
@@ -24,6 +41,7 @@ export class AddressProbe {
   readonly #access: ClusterAccess;
   readonly #sightings = new Map<string, Promise<Sighting | undefined>>();
   readonly #ports = new Map<string, ReturnType<typeof probePort>>();
+  readonly #claims = new Map<string, Promise<Claim | undefined>>();
 
   constructor(member: LocalMember, context: RecoverContext) {
     this.#member = member;
@@ -87,7 +105,7 @@ export class AddressProbe {
       if (own.length > 0) return own.some(({ status }) => status !== undefined) ? 'responds' : 'listens';
       if (there.length > 0) return 'replaced';
       const ports = await Promise.all(member.peerUrls.flatMap((url) => this.#ports.get(url) ?? []));
-      if (ports.includes('open')) return 'listens';
+      if (ports.includes('open')) return (await this.#fetchClaim(member.peerUrls[0]!)) === undefined ? 'listens' : 'replaced';
       return ports.length > 0 && ports.every((port) => port === 'refused') ? 'stopped' : 'unknown';
     };
     const described = await Promise.all(
@@ -109,14 +127,44 @@ export class AddressProbe {
     return endpoints.length === 0 ? undefined : accessThrough(this.#access, [...new Set(endpoints)]);
   }
 
-  /**
-   * Reads through the members that respond. That waits for an election, so it is skipped if none can succeed.
-   * @returns undefined if the cluster has no quorum
-   */
-  async findQuorum({
-    clusterId,
-    members,
-  }: OldCluster): Promise<{ readonly view: ClusterView; readonly access: ClusterAccess } | undefined> {
+  #fetchClaim(peerUrl: string): Promise<Claim | undefined> {
+    if (!this.#claims.has(peerUrl)) this.#claims.set(peerUrl, fetchClaim(peerUrl, this.#context.signal));
+    return this.#claims.get(peerUrl)!;
+  }
+
+  /** Describes clusters that an earlier observation has listed, as they are now. */
+  async describeAgain(clusters: readonly OldCluster[]): Promise<OldCluster[]> {
+    await this.sight(clusters.flatMap(({ members }) => members));
+    return Promise.all(clusters.map(({ clusterId, members }) => this.describe(clusterId, members.map(listedOf))));
+  }
+
+  /** Adds what has responded so far to what is recorded. */
+  async observe(clusters: readonly OldCluster[], reads: readonly Read[], recorded: Recorded): Promise<Observation> {
+    const live = (await Promise.all(this.#claims.values())).flatMap((claim) => (claim === undefined ? [] : [{ ...claim, isLive: true }]));
+    return {
+      clusters,
+      reads,
+      running: (await this.sight([])).map(({ clusterId, endpoint, records }) => ({
+        clusterId,
+        endpoint,
+        isIdentified: records !== undefined,
+      })),
+      successions: mergeSuccessions([...recorded.successions, ...(await this.successions())]),
+      claims: [...live, ...recorded.claims.map((claim) => ({ ...claim, isLive: false }))],
+    };
+  }
+
+  /** Sends a linearizable read through the voters. That waits for an election, so it is skipped if none can succeed. */
+  async readThrough(cluster: OldCluster): Promise<Reads> {
+    const [found, own] = await Promise.all([this.#probeResponding(cluster), this.#readOwnMember(cluster)]);
+    const reads = (found?.view.members ?? []).flatMap(({ id, name, reachable, learner, readMs, error }): Read[] => {
+      const member = cluster.members.find((each) => each.id === hex(id))?.name ?? name;
+      return reachable && !learner ? [readOf(member, readMs === undefined ? (error ?? { code: 'timeout', message: '' }) : undefined)] : [];
+    });
+    return { reads: [...reads, ...own], quorum: found?.view.quorum === true ? found : undefined };
+  }
+
+  async #probeResponding({ clusterId, members }: OldCluster): Promise<Reads['quorum']> {
     const { signal } = this.#context;
     const statuses = (await this.sight([])).flatMap((each) => (each.clusterId === clusterId ? (each.status ?? []) : []));
     const responding = new Set(statuses.filter(({ role }) => role !== 'learner').map(({ memberId }) => memberId));
@@ -128,25 +176,31 @@ export class AddressProbe {
     for (const access of others.length > 0 ? [all, accessThrough(all, endpoints)] : [all]) {
       const view = await probeCluster(access, { signal, reads: true }).catch(asError);
       signal.throwIfAborted();
-      if (!(view instanceof Error)) return view.quorum ? { view, access } : undefined;
+      if (!(view instanceof Error)) return { view, access };
       if (!(view instanceof WardenError) || view.code !== 'separate-clusters' || access !== all) throw view;
     }
     return undefined;
   }
+
+  /** A local member that listens but reports no status may only reject our certificate or password. */
+  async #readOwnMember({ members }: OldCluster): Promise<Read[]> {
+    const { localUrl } = this.#member;
+    const { signal } = this.#context;
+    const own = members.find(({ state }) => state === 'self');
+    const hasStatus = (await this.#sightings.get(this.#member.localUrl))?.status !== undefined;
+    if (own === undefined || hasStatus || (await probePort(localUrl, signal)) !== 'open') return [];
+    const result = await withMember(this.#access, localUrl, (client) => client.linearizableRead(signal)).catch(errorDetails);
+    signal.throwIfAborted();
+    // A member that has begun to serve since its status was requested is part of a quorum that this run has not examined.
+    return [readOf(own.name, typeof result === 'number' ? { code: 'failed', message: 'it has only just started' } : result)];
+  }
 }
 
-export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
-  return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
-}
-
-export function isRunning({ state }: OldMember): boolean {
-  return state === 'responds' || state === 'listens';
-}
-
-/** Returns the members of all clusters apart from this host's. Of several at one address, the first counts. */
-export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
-  const others = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
-  return others.filter((member) => others.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === member);
+function readOf(member: string, error: ErrorDetails | undefined): Read {
+  if (error === undefined) return { member, outcome: 'ok' };
+  return NO_QUORUM_CODES.has(error.code)
+    ? { member, outcome: 'no-quorum' }
+    : { member, outcome: 'unknown', reason: error.message, hint: error.hint };
 }
 
 export function listedOf({ id, state: _state, ...member }: OldMember): ListedMember {

@@ -12,20 +12,20 @@ import { refused } from '../restore/errors.ts';
 import { newCluster, parseInitialCluster } from '../restore/identity.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare.ts';
-import type { RecoverContext } from './context.ts';
+import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
+import { rebuildOrder } from './decide/order.ts';
 import { listOldData, putOldDataBack } from './host/old-data.ts';
 import { enterPrivateAddress, leavePrivateAddress } from './host/private-address.ts';
 import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { type Journal, saveJournal } from './journal.ts';
-import { othersOf } from './old-cluster.ts';
+import { type RebuildJournal, saveJournal } from './journal.ts';
 import { makeRoom, quotaOf } from './room.ts';
 import { fixedOptionsOf, type SourceRequest } from './source.ts';
-import { readySteps, type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
+import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
 import type { Rebuild } from './types.ts';
-import { waitForOthers } from './waiting.ts';
+import { startWithoutRival, waitForOthers } from './waiting.ts';
 import { countOwnKeys } from './writes.ts';
 
 export interface RebuildRequest extends SourceRequest {
@@ -35,64 +35,67 @@ export interface RebuildRequest extends SourceRequest {
   readonly controlPlane?: ControlPlaneOptions | undefined;
 }
 
-/** After this step, the new cluster has taken the place of the old one. */
-export const RECORD_STEP = 'record';
-export const STORE_STEPS: readonly string[] = ['publish', 'backup'];
-
-export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>, request: RebuildRequest): RecoveryStep[] {
-  const { running, clusters, controlPlane } = rebuild;
-  const others: RecoveryStep = {
-    name: 'stop-others',
-    title:
-      running.length > 0
-        ? `print the commands that stop ${running.join(', ')}, and wait for that`
-        : 'check that no other member has started',
-    async run(journal, context) {
-      const names = await waitForOthers(journal, { flags: request.flags, running }, context);
-      return names.length === 0 ? [] : [`${names.join(', ')} stopped`];
-    },
-  };
-  return [
-    ...(othersOf(clusters).length > 0 ? [others] : []),
-    ...(controlPlane?.isNewHost === true ? [] : stopSteps(member)),
-    ...(controlPlane === undefined ? [] : [INSTALL_STEP]),
+export function rebuildSteps(
+  member: LocalMember,
+  rebuild: Omit<Rebuild, 'lost'>,
+  request: RebuildRequest,
+  done: readonly string[],
+): RecoveryStep<RebuildJournal>[] {
+  const { running } = rebuild;
+  const { flags } = request;
+  return stepsOf(
+    rebuildOrder(member, rebuild),
     {
-      name: 'restore',
-      title: `build a cluster of one member in ${member.dataDir}${member.hasData ? ', and keep the old data next to it' : ''}`,
-      run: (journal, context) => build(journal, request, context),
-    },
-    {
-      name: 'configure',
-      title: `set initial-cluster to ${member.name} alone, and initial-cluster-state to existing`,
-      async run(journal, { signal }) {
-        const paths = await configure(journal, alone(member), signal);
-        return paths.length === 0 ? [] : [`corrected the settings of ${member.label}`];
+      ...hostWorkOf(member),
+      'stop-others': {
+        title:
+          running.length > 0
+            ? `print the commands that stop ${running.join(', ')}, and wait for that`
+            : 'check that no other member has started',
+        async run(journal: RebuildJournal, context) {
+          const names = await waitForOthers(journal, { flags, running }, context);
+          return names.length === 0 ? [] : [`${names.join(', ')} stopped`];
+        },
       },
-    },
-    { name: 'check', title: 'start etcd on a private client address, and verify its data', run: check },
-    {
-      name: 'start-etcd',
-      title: `start ${member.label}`,
-      async run(journal, context) {
-        // A build takes minutes, and power may have returned to all hosts since an interruption.
-        if (!(await serviceOf(member).isStarted(context.signal)))
-          await waitForOthers(journal, { flags: request.flags, running: [] }, context);
-        await startAndWait(member, member.localUrl, context.signal);
-        return [`etcd listens at ${member.clientUrl}`];
+      'control-plane': INSTALL_STEP,
+      restore: {
+        title: `build a cluster of one member in ${member.dataDir}${member.hasData ? ', and keep the old data next to it' : ''}`,
+        run: (journal, context) => build(journal, request, context),
       },
+      configure: {
+        title: `set initial-cluster to ${member.name} alone, and initial-cluster-state to existing`,
+        async run(journal, { signal }) {
+          const paths = await configure(journal, alone(member), signal);
+          return paths.length === 0 ? [] : [`corrected the settings of ${member.label}`];
+        },
+      },
+      check: { title: 'start etcd on a private client address, and verify its data', run: check },
+      'start-etcd': {
+        title: `check that no other host recovers this cluster, and start ${member.label}`,
+        async run(journal, context) {
+          await startWithoutRival(journal, flags, context);
+          return [`etcd listens at ${member.clientUrl}`];
+        },
+      },
+      record: {
+        title: 'record in etcd that the new cluster supersedes the old one',
+        async run(journal, context) {
+          // A unit that is not enabled does not start after a power cut.
+          await startWithoutRival(journal, flags, context);
+          return recordSuccession(journal, accessAt(context, member.localUrl), context);
+        },
+      },
+      'register-node': REGISTER_STEP,
+      publish: { title: 'record that in the stores too', run: publishSuccessions },
+      backup: { title: 'take a backup', run: backUpSuccessor },
     },
-    ...startClientsSteps(member),
-    { name: RECORD_STEP, title: 'record in etcd that the new cluster supersedes the old one', run: recordSuccession },
-    ...readySteps(member),
-    ...(controlPlane === undefined ? [] : [REGISTER_STEP]),
-    { name: 'publish', title: 'record that in the stores too', run: publishSuccessions },
-    { name: 'backup', title: 'take a backup', run: backUpSuccessor },
-  ];
+    done,
+  );
 }
 
-async function build(journal: Journal, request: SourceRequest, context: RecoverContext): Promise<StepNote[]> {
+async function build(journal: RebuildJournal, request: SourceRequest, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
-  const rebuild = journal.rebuild!;
+  const rebuild = journal.rebuild;
   journal.successor = hex(newCluster(parseInitialCluster(alone(member)), rebuild.token).clusterId);
   await saveJournal(journal);
   const warnings: string[] = [];
@@ -129,7 +132,7 @@ async function build(journal: Journal, request: SourceRequest, context: RecoverC
   ];
 }
 
-async function check(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+async function check(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
   const { signal, progress } = context;
   const service = serviceOf(member);
@@ -143,8 +146,10 @@ async function check(journal: Journal, context: RecoverContext): Promise<StepNot
     await startAndWait(member, access.endpoints[0]!, signal);
     result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
-      journal.ownKeyCount = await countOwnKeys(access, context);
+      journal.ownKeyCount ??= await countOwnKeys(access, context);
       freed = await makeRoom(access, quotaOf(await service.readLaunch(signal)), context);
+      // Other hosts must recognize it as a successor from the moment that it serves clients.
+      await recordSuccession(journal, access, context);
     }
   } finally {
     // After a signal, the next run does this.
@@ -159,7 +164,7 @@ async function check(journal: Journal, context: RecoverContext): Promise<StepNot
     outcome === 'differs' ? 'verification-failed' : 'timeout',
     `the new member was not verified: ${reasons.join('; ')}`,
     {
-      hint: 'no client has seen it, and it is stopped. Run the same command to try again, or `etcd-warden recover --undo`',
+      hint: 'no client has seen it',
     },
   );
 }

@@ -1,6 +1,7 @@
 /** Replaces the member of this host in a cluster that has a quorum, as `member replace` does. */
-import { openReplace, type ReplaceRequest, type ReplaceTask } from '../member/replace/replace.ts';
+import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask } from '../member/replace/replace.ts';
 import { type RecoverContext, withCluster } from './context.ts';
+import type { GatheredFacts } from './decide/types.ts';
 import { managerOf } from './host/service.ts';
 import type { Journal } from './journal.ts';
 
@@ -13,11 +14,22 @@ interface LocalReplacement extends Partial<Pick<ReplaceRequest, 'healthy' | 'deg
   readonly isListed: boolean;
 }
 
+export interface Replacement {
+  readonly request: ReplaceRequest;
+  readonly task: ReplaceTask;
+}
+
+export function healthOf({ memberId, symptoms, underWay }: ReplacePreview, isListed: boolean): GatheredFacts['health'] {
+  if (!isListed || memberId === undefined || underWay) return 'replacing';
+  if (symptoms.length === 0) return 'healthy';
+  return symptoms.some(({ code }) => code === 'down') ? 'down' : 'broken';
+}
+
 export async function openLocalReplace(
   journal: Journal,
   { endpoints, isListed, healthy = false, degraded = false }: LocalReplacement,
   context: RecoverContext,
-): Promise<{ readonly request: ReplaceRequest; readonly task: ReplaceTask }> {
+): Promise<Replacement> {
   const { name, peerUrls, dataDir, walDir, platform } = journal.member;
   const { cluster, waitMs } = context;
   const request: ReplaceRequest = {

@@ -1,10 +1,9 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
-import { successionsOf } from '../catalog/history/successions.ts';
 import { type Backup, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
-import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
+import type { ListedMember } from '../etcd/types.ts';
+import { mergeSuccessions, supersededBy } from '../format/succession.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { valueOf } from '../platform/settings.ts';
 import { isEligible } from '../restore/choose-backup.ts';
@@ -13,18 +12,13 @@ import { parseInitialCluster } from '../restore/identity.ts';
 import { openBase } from '../restore/prepare.ts';
 import type { Sighting } from '../succession/sightings.ts';
 import type { RecoverContext } from './context.ts';
+import type { OldCluster, SituationFacts } from './decide/types.ts';
+import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { AddressProbe } from './old-cluster.ts';
-import type { OldCluster } from './types.ts';
+import { AddressProbe, type Reads, type Recorded } from './old-cluster.ts';
 
-interface StoredCluster extends OldCluster {
-  readonly backup: Backup;
-  /** The current cluster was restored from these stores, in place of that cluster or as a clone beside it. */
-  readonly isRestored: boolean;
-}
-
-export interface Situation {
+export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;
   readonly probe: AddressProbe;
   /** Undefined if this host has no readable database. */
@@ -32,17 +26,11 @@ export interface Situation {
   readonly current: OldCluster;
   /** The members of `current` that respond. */
   readonly sightings: readonly Sighting[];
-  readonly quorum: { readonly view: ClusterView; readonly access: ClusterAccess } | undefined;
-  /** Set if the newest backup is not explained by `current`: it is of another cluster, or ahead of every member that is known. */
-  readonly stored: StoredCluster | undefined;
-  /** From the stores and from all clusters that respond. */
-  readonly successions: readonly Succession[];
   /** The highest revision that this host's disk or a responding member has. */
   readonly revision: bigint;
 }
 
-/** @param withdrawn the records of a recovery that was undone on this host, which the stores may not know yet */
-export async function readSituation(member: LocalMember, withdrawn: readonly Succession[], context: RecoverContext): Promise<Situation> {
+export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
   const { signal, progress, inputs } = context;
   progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
@@ -60,18 +48,15 @@ export async function readSituation(member: LocalMember, withdrawn: readonly Suc
     probe.sight(onDisk),
   ]);
   const seen = await probe.sight([...inBackup, ...configured]);
-  const successions = mergeSuccessions([
-    ...(inputs.catalog === undefined ? [] : successionsOf(inputs.catalog)),
-    ...(await probe.successions()),
-    ...withdrawn,
-  ]);
+  const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
   const running = await chooseCluster(member, seen, { probe, successions });
   const clusterId = running?.clusterId ?? member.identity?.clusterId ?? backup?.manifest.clusterId;
   const fallback = clusterId === backup?.manifest.clusterId && inBackup.length > 0 ? inBackup : configured;
   const current = await probe.describe(clusterId, [running?.members ?? [], onDisk].find(({ length }) => length > 0) ?? fallback);
   const sightings = (await probe.sight([])).filter((each) => each.clusterId === clusterId);
-  const own = clusterId === member.identity?.clusterId || member.identity === undefined ? diskRevision : 0n;
-  const revision = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), own);
+  const reported = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), 0n);
+  const isOwnDisk = clusterId === member.identity?.clusterId;
+  const revision = (isOwnDisk || member.identity === undefined) && diskRevision > reported ? diskRevision : reported;
   const isSuperseded =
     backup !== undefined && clusterId !== undefined && supersededBy(successions, backup.manifest.clusterId) === clusterId;
   const isRestored =
@@ -80,8 +65,37 @@ export async function readSituation(member: LocalMember, withdrawn: readonly Suc
   const stored =
     backup === undefined || isSuperseded || isExplained(clusterId, revision)
       ? undefined
-      : { ...(await probe.describe(backup.manifest.clusterId, inBackup)), backup, isRestored };
-  return { member, probe, disk, current, sightings, quorum: await probe.findQuorum(current), stored, successions, revision };
+      : {
+          ...(await probe.describe(backup.manifest.clusterId, inBackup)),
+          backupId: backup.id,
+          revision: BigInt(backup.manifest.revision),
+          isRestored,
+        };
+  const { reads, quorum } = await probe.readThrough(current);
+  const own =
+    disk === undefined || !isOwnDisk
+      ? undefined
+      : {
+          revision: disk.summary.head.revision,
+          isIntact: disk.log !== undefined && disk.warnings.length === 0,
+          differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
+        };
+  const localRevision = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision ?? 0n;
+  return {
+    ...(await probe.observe([current], reads, recorded)),
+    stored,
+    own,
+    reported,
+    runsOnDeletedFiles: !member.hasData && localRevision > 1n,
+    hasAlarm: (quorum?.view.alarms.length ?? 0) > 0,
+    member,
+    probe,
+    disk,
+    current,
+    sightings,
+    quorum,
+    revision,
+  };
 }
 
 export function listedFrom({ isLearner, ...member }: StoredMember): ListedMember {

@@ -2,7 +2,6 @@
 import { join, resolve } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import type { MemberStatus } from '../etcd/types.ts';
 import { isWithin } from '../local-data/mounts.ts';
 import { type LogApplier, rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
@@ -11,15 +10,14 @@ import { chooseBackup } from '../restore/choose-backup.ts';
 import { refused } from '../restore/errors.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import { lastPoint } from '../restore/from-data/inspect.ts';
-import { hostOf } from '../restore/plan/shell.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
 import type { DatabaseSink } from '../restore/types.ts';
 import { command } from '../util/quote.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
+import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
 import { alone } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { hasNewerLog } from './rules.ts';
 import type { Situation } from './situation.ts';
 import type { FixedSource, Rebuild } from './types.ts';
 
@@ -117,22 +115,7 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   });
 }
 
-async function rank(
-  { member, current, sightings }: Situation,
-  { elsewhere }: SourceRequest,
-  context: RecoverContext,
-): Promise<RankedSources> {
-  if (!member.hasData && sightings.some(({ endpoint, status }) => endpoint === member.localUrl && (status?.revision ?? 0n) > 1n))
-    throw refused(
-      `${member.name} is running, but ${member.dataDir} has no data: stopping it would lose what only its open files hold`,
-      'first save that with `etcd-warden backup --to DIRECTORY`, then add --latest --from DIRECTORY',
-    );
-  const unqueried = current.members.find(({ state }) => state === 'listens');
-  if (unqueried !== undefined)
-    throw refused(
-      `${unqueried.name} is running, but does not report its status, so it may have newer data or even a quorum`,
-      `check --endpoints, the certificates and --user; or stop it with \`recover --join\` there; or use this host's data anyway: ${command('--from-data-dir', member.dataDir)}`,
-    );
+async function rank({ member }: Situation, { elsewhere }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
   // The members are compared separately, and without access there is no quorum to find.
   const ranked = (await rankData(member, { ...context.inputs, access: undefined }, { isAssumed: false, elsewhere }, context))!;
   const foreign = ranked.sources.find((source) => source.foreign === true && source.disk !== undefined);
@@ -181,32 +164,21 @@ export function revisionReached({ request, summary, chosen, survivor }: Prepared
 
 /** @param candidate undefined if this host has no data at all */
 function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightings, current }: Situation): void {
-  const refusal = (what: string, host: string): WardenError =>
-    refused(
-      `${what} has newer data than this host`,
-      `run \`etcd-warden recover\` on ${host}. To use older data anyway, name it: a backup ID, --at, or --from-data-dir`,
-    );
   if (candidate?.kind === 'disk' && candidate.disk === undefined)
-    throw refusal(describeSource(candidate), candidate.host ?? candidate.name);
+    throw newerElsewhere(describeSource(candidate), candidate.host ?? candidate.name);
   const self = current.members.find(({ state }) => state === 'self')?.id;
   const statuses = sightings.flatMap(({ status }) => status ?? []);
-  const isNewer = (status: MemberStatus): boolean => {
-    if (candidate?.disk === undefined || disk?.log === undefined) return status.revision > BigInt(candidate?.revision ?? 0);
+  const others = statuses
+    .filter(({ memberId }) => hex(memberId) !== self)
+    .map((status) => ({ ...status, name: current.members.find(({ id }) => id === hex(status.memberId))?.name ?? hex(status.memberId) }));
+  let log: LocalLog | undefined;
+  if (candidate?.disk !== undefined && disk?.log !== undefined) {
     const { term, index } = lastPoint(disk);
-    const commits = [
-      BigInt(disk.log.commit),
-      BigInt(disk.applied.index),
-      statuses.find(({ memberId }) => hex(memberId) === self)?.raftIndex,
-    ];
-    const commit = commits.reduce<bigint>((most, each = 0n) => (each > most ? each : most), 0n);
-    return hasNewerLog(status, { term: BigInt(term), index: BigInt(index), commit });
-  };
-  const [newest] = statuses
-    .filter((status) => hex(status.memberId) !== self && isNewer(status))
-    .toSorted((a, b) => Number(b.raftIndex - a.raftIndex));
-  if (newest === undefined) return;
-  const name = current.members.find(({ id }) => id === hex(newest.memberId))?.name ?? hex(newest.memberId);
-  throw refusal(`${name}, at index ${newest.raftIndex} in term ${newest.raftTerm},`, `${name} (${hostOf(newest.endpoint)})`);
+    const reported = Number(statuses.find(({ memberId }) => hex(memberId) === self)?.raftIndex ?? 0n);
+    log = { term: BigInt(term), index: BigInt(index), commit: BigInt(Math.max(disk.log.commit, disk.applied.index, reported)) };
+  }
+  const refusal = findNewerMember(others, log ?? BigInt(candidate?.revision ?? 0));
+  if (refusal !== undefined) throw refusal;
 }
 
 async function openAndRead(

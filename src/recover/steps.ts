@@ -1,103 +1,142 @@
 /** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
 import { errorDetails, ERRORS, WardenError } from '../errors.ts';
+import { probePort } from '../etcd/cluster/port-state.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
 import type { RecoverContext } from './context.ts';
 import { controlKubelet } from '../platform/service/static-pods.ts';
+import type { HostStepName } from './decide/order.ts';
+import { hasChangedHost, WAITING_STEP } from './decide/progress.ts';
+import { Refusal } from './decide/refusal.ts';
 import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { hasStoppedHost, type Journal, saveJournal } from './journal.ts';
+import { type SavedJournal, saveJournal } from './journal.ts';
 import { waitForApiServer } from './kubeadm/api-server.ts';
 
-export interface RecoveryStep {
-  /** JSON and the journal contain it. A restore plan has the same name for the same step. */
-  readonly name: string;
-  /** In the imperative, for the question. */
+export interface StepWork<Journal> {
+  /** In the imperative, for the screen. */
   readonly title: string;
   /** It runs again if the process is killed before the journal has recorded it. */
-  run(journal: Journal, context: RecoverContext): Promise<readonly StepNote[]>;
+  readonly run: (journal: Journal, context: RecoverContext) => Promise<readonly StepNote[]>;
 }
 
-export function remainingOf(steps: readonly RecoveryStep[], journal: Pick<Journal, 'done'> | undefined): RecoveryStep[] {
-  return steps.filter(({ name }) => journal?.done.includes(name) !== true);
+export interface RecoveryStep<Journal> extends StepWork<Journal> {
+  /** JSON and the journal contain it. A restore plan has the same name for the same step. */
+  readonly name: string;
+}
+
+/** Returns the steps that are not done yet, in this order. */
+export function stepsOf<Name extends string, Journal>(
+  order: readonly Name[],
+  work: Readonly<Record<NoInfer<Name>, StepWork<Journal>>>,
+  done: readonly string[],
+): RecoveryStep<Journal>[] {
+  return order.filter((name) => !done.includes(name)).map((name) => ({ name, ...work[name] }));
 }
 
 /** @throws WardenError the error of a step; the same command resumes from that step */
-export async function runSteps(steps: readonly RecoveryStep[], journal: Journal, context: RecoverContext): Promise<ProcedureOutcome> {
+export async function runSteps<Journal extends SavedJournal>(
+  steps: readonly RecoveryStep<Journal>[],
+  journal: Journal,
+  context: RecoverContext,
+): Promise<ProcedureOutcome> {
   await saveJournal(journal);
   const member = journal.member.name;
-  const run = async (step: RecoveryStep): Promise<readonly StepNote[]> => {
+  const run = async (step: RecoveryStep<Journal>): Promise<readonly StepNote[]> => {
     context.progress({ step: step.name, subject: member, message: step.title });
-    const notes = await step.run(journal, context).catch((error: unknown) => {
-      throw withResumeHint(error, journal);
-    });
+    if (step.name !== WAITING_STEP && journal.wasStopped !== true) {
+      journal.wasStopped = true;
+      await saveJournal(journal);
+    }
+    const notes = await despiteHangup(() => step.run(journal, context), context.signal);
     crashPoint(`recover-${step.name}`);
     journal.done.push(step.name);
     await saveJournal(journal);
     return notes;
   };
   const next = (): Promise<DueStep<string> | undefined> => {
-    const [step] = remainingOf(steps, journal);
+    const step = steps.find(({ name }) => !journal.done.includes(name));
     return Promise.resolve(step && { kind: step.name, member, run: () => run(step) });
   };
   return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context);
 }
 
-/** Exit code 14 promises that nothing was changed, and the operator must learn that etcd is down. */
-function withResumeHint(error: unknown, journal: Journal): unknown {
+/** A terminal that closes sends SIGHUP to the whole process group, which also ends a `systemctl` that the work is waiting for. */
+export async function despiteHangup<T>(work: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  let hangups = 0;
+  const count = (): void => void hangups++;
+  process.on('SIGHUP', count);
+  try {
+    for (;;) {
+      const before = hangups;
+      try {
+        return await work();
+      } catch (error) {
+        if (hangups === before || signal.aborted) throw error;
+      }
+    }
+  } finally {
+    process.off('SIGHUP', count);
+  }
+}
+
+/** It takes no signal, because it also reports after Ctrl-C. The probe has its own deadline. */
+export async function describeEtcdState({ localUrl }: LocalMember): Promise<string> {
+  return `etcd is ${(await probePort(localUrl, new AbortController().signal)) === 'open' ? 'running' : 'DOWN'} on this host`;
+}
+
+/** Says whether etcd is down on this host, and how to go on. Exit code 14 would promise that nothing was changed. */
+export async function withHostState(error: unknown, journal: SavedJournal, hasBegun: boolean): Promise<unknown> {
   if (!(error instanceof Error)) return error;
   const { code, hint } = errorDetails(error);
-  const isStopped = journal.state === 'running' && hasStoppedHost(journal);
-  if (hint !== undefined && (!isStopped || code === 'timeout')) return error;
-  const next = `${isStopped ? 'The recovery on this host is unfinished: run' : 'Run'} the same command again to continue${isStopped ? ', or `etcd-warden recover --undo`' : ''}`;
-  const changed = isStopped && ERRORS[code].exit === ERRORS.refused.exit ? 'surprise' : code;
-  return new WardenError(changed, error.message, { hint: hint === undefined ? next : `${hint}. ${next}`, cause: error.cause });
+  const isChanged = hasChangedHost(journal);
+  const state = `${await describeEtcdState(journal.member)}, ${isChanged ? 'where a recovery is unfinished' : 'and nothing was changed'}`;
+  const undo = '`etcd-warden recover --undo`';
+  const ways =
+    journal.state === 'undoing'
+      ? `Run ${undo} again to continue`
+      : `Run the same command again to continue, or ${undo} to go back${isChanged ? '' : ' on the hosts that have stopped'}`;
+  const advice = error instanceof Refusal ? [hint] : [code === 'interrupted' ? undefined : hint, ways];
+  const isBrokenPromise = hasBegun && isChanged && ERRORS[code].exit === ERRORS.refused.exit;
+  return new WardenError(isBrokenPromise ? 'surprise' : code, `${error.message}; ${state}`, {
+    hint: advice.filter(Boolean).join('. '),
+    cause: error.cause,
+  });
 }
 
-/** @param prefix distinguishes the steps of an undo, which are in the same journal */
-export function stopSteps({ label, pods, dependents }: LocalMember, prefix = ''): RecoveryStep[] {
-  const clients: RecoveryStep = {
-    name: `${prefix}stop-clients`,
-    title: 'stop the control plane of this host',
-    async run({ member }, { signal }) {
-      await stopClients(member, signal);
-      return [`stopped ${pods.join(', ')}`];
+/** The steps that a rebuild, a join and an undo share. */
+export function hostWorkOf({ label, pods, dependents }: LocalMember): Record<HostStepName, StepWork<SavedJournal>> {
+  const units = [label, ...dependents].join(', ');
+  return {
+    'stop-clients': {
+      title: 'stop the control plane of this host',
+      async run({ member }, { signal }) {
+        await stopClients(member, signal);
+        return [`stopped ${pods.join(', ')}`];
+      },
+    },
+    'stop-etcd': {
+      title: `stop ${units}`,
+      async run({ member }, { signal }) {
+        await serviceOf(member).stop(signal);
+        return [`stopped ${units}`];
+      },
+    },
+    'start-clients': {
+      title: `start ${pods.length > 0 ? 'the control plane of this host' : dependents.join(', ')}`,
+      async run({ member }, { signal }) {
+        await startClients(member, signal);
+        return [`started ${[...pods, ...dependents].join(', ')}`];
+      },
+    },
+    // The kubelet may have listed its pods from an API server of the old cluster. Its restart restarts no pod.
+    'restart-kubelet': {
+      title: 'wait for the API server, and restart the kubelet',
+      async run(_, { signal }) {
+        await waitForApiServer({ timeoutMs: START_TIMEOUT_MS, signal });
+        await controlKubelet('restart', signal);
+        return ['the API server is ready, and the kubelet was restarted'];
+      },
     },
   };
-  const all = [label, ...dependents].join(', ');
-  const etcd: RecoveryStep = {
-    name: `${prefix}stop-etcd`,
-    title: `stop ${all}`,
-    async run({ member }, { signal }) {
-      await serviceOf(member).stop(signal);
-      return [`stopped ${all}`];
-    },
-  };
-  return pods.length > 0 ? [clients, etcd] : [etcd];
-}
-
-export function startClientsSteps({ pods, dependents }: LocalMember, prefix = ''): RecoveryStep[] {
-  const step: RecoveryStep = {
-    name: `${prefix}start-clients`,
-    title: `start ${pods.length > 0 ? 'the control plane of this host' : dependents.join(', ')}`,
-    async run({ member }, { signal }) {
-      await startClients(member, signal);
-      return [`started ${[...pods, ...dependents].join(', ')}`];
-    },
-  };
-  return pods.length + dependents.length > 0 ? [step] : [];
-}
-
-/** The kubelet may have listed its pods from an API server of the old cluster. Its restart restarts no pod. */
-export function readySteps({ pods }: LocalMember): RecoveryStep[] {
-  const step: RecoveryStep = {
-    name: 'restart-kubelet',
-    title: 'wait for the API server, and restart the kubelet',
-    async run(_, { signal }) {
-      await waitForApiServer({ timeoutMs: START_TIMEOUT_MS, signal });
-      await controlKubelet('restart', signal);
-      return ['the API server is ready, and the kubelet was restarted'];
-    },
-  };
-  return pods.includes('kube-apiserver') ? [step] : [];
 }

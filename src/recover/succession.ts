@@ -2,38 +2,39 @@
 import { backUpTo } from '../backup/without-daemon.ts';
 import { successionsOf } from '../catalog/history/successions.ts';
 import { asError } from '../errors.ts';
+import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { writeSuccessions } from '../succession/in-etcd.ts';
 import { publishSuccessions as publish } from '../succession/in-stores.ts';
 import { newSuccession } from '../succession/record.ts';
 import { wait } from '../util/waiting.ts';
-import { accessAt, type RecoverContext, withCluster } from './context.ts';
-import { startAndWait } from './host/service.ts';
-import { type Journal, saveJournal } from './journal.ts';
+import { type RecoverContext, withCluster } from './context.ts';
+import { type RebuildJournal, saveJournal } from './journal.ts';
 import { listedOf } from './old-cluster.ts';
 
 /** A member that has just started elects itself first. */
 const WRITE_ATTEMPTS = 10;
 const RETRY_MS = 1_000;
 
-export async function recordSuccession(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
-  const { member } = journal;
+/** Writes the records into the new cluster. Repeating the call changes nothing. */
+export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
   const { signal, cluster } = context;
   const successor = journal.successor!;
-  journal.successions ??= successionsFor(journal, context);
+  const recorded = journal.successions ?? [];
+  // A resume can add a cluster that the operator has declared lost.
+  const added = successionsFor(journal, context).filter(({ predecessor }) => recorded.every((each) => each.predecessor !== predecessor));
+  journal.successions = [...recorded, ...added];
   await saveJournal(journal);
   if (journal.successions.length === 0)
     return [
       { warning: 'the ID of the old cluster is unknown, so no succession was recorded: add other hosts with `etcd-warden member add`' },
     ];
-  // A unit that is not enabled does not start after a power cut.
-  await startAndWait(member, member.localUrl, signal);
   // With the earlier records, a member that has missed a recovery can join too.
   const records = mergeSuccessions([...journal.earlier, ...journal.successions]);
   for (let attempt = 1; ; attempt++)
     try {
-      await writeSuccessions(accessAt(context, member.localUrl), successor, records, { keyPrefix: cluster.keyPrefix, signal });
+      await writeSuccessions(access, successor, records, { keyPrefix: cluster.keyPrefix, signal });
       break;
     } catch (error) {
       if (attempt === WRITE_ATTEMPTS) throw error;
@@ -42,8 +43,8 @@ export async function recordSuccession(journal: Journal, context: RecoverContext
   return [`cluster ${successor} supersedes cluster ${journal.successions.map(({ predecessor }) => predecessor).join(' and ')}`];
 }
 
-function successionsFor({ rebuild, restoreRecord, successor }: Journal, { cluster, now }: RecoverContext): Succession[] {
-  const { clusters, source, lost } = rebuild!;
+function successionsFor({ rebuild, restoreRecord, successor }: RebuildJournal, { cluster, now }: RecoverContext): Succession[] {
+  const { clusters, source, lost } = rebuild;
   const { revision, raisedFrom = revision } = restoreRecord!;
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
   // Of two lists for one cluster, the second is from a backup that is newer than this host's data.
@@ -58,7 +59,7 @@ function successionsFor({ rebuild, restoreRecord, successor }: Journal, { cluste
   );
 }
 
-export async function publishSuccessions(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+export async function publishSuccessions(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
   const { stores } = context.inputs;
   if (journal.successions?.length === 0) return [];
   const later = 'the daemon records it there once it reaches both';
@@ -75,7 +76,7 @@ export async function publishSuccessions(journal: Journal, context: RecoverConte
   ];
 }
 
-export async function backUpSuccessor(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+export async function backUpSuccessor(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
   const { stores, catalog, identities = [] } = context.inputs;
   const fail = (why: string): StepNote[] => {
     journal.owesStores = true;

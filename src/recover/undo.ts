@@ -1,31 +1,33 @@
 /** Takes a recovery or a join back on this host. The new data is kept too. */
-import { asError, WardenError } from '../errors.ts';
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { asError } from '../errors.ts';
+import { accessOf, accessThrough } from '../etcd/client/access.ts';
+import { probePeers } from '../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
-import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
+import type { Succession } from '../format/succession.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
-import { refused } from '../restore/errors.ts';
+import { isSet, valueOf } from '../platform/settings.ts';
 import { inspectDataDir } from '../restore/from-data/inspect.ts';
-import { hostOf } from '../restore/plan/shell.ts';
 import { publishSuccessions } from '../succession/in-stores.ts';
-import { command } from '../util/quote.ts';
-import { accessAt, type RecoverContext } from './context.ts';
+import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
+import { findSecondQuorum } from './decide/gates.ts';
+import { majorityOf } from './decide/members.ts';
+import { takeBackOrder, undoOrder, type UndoStepName } from './decide/order.ts';
+import type { Observation, OldCluster, OldMember } from './decide/types.ts';
 import { putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
-import { type Journal, putFilesBack } from './journal.ts';
-import { locationOf } from './next-steps.ts';
-import { AddressProbe, isRunning, majorityOf } from './old-cluster.ts';
-import { mustBeDeclared, resolveLost } from './rules.ts';
+import type { LocalMember } from './host/types.ts';
+import { type JoinJournal, putFilesBack, type RebuildJournal, type SavedJournal } from './journal.ts';
+import { AddressProbe, listedOf, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
-import { type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
-import { storedSuccessions } from './succession.ts';
-import type { OldCluster, OldMember } from './types.ts';
+import { hostWorkOf, type RecoveryStep, stepsOf, type StepWork } from './steps.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
+
+const PEER_TIMEOUT_MS = 2_000;
 
 /** What clients have written to the new cluster. */
 export interface WrittenSince {
@@ -34,81 +36,89 @@ export interface WrittenSince {
   readonly keys: WrittenKeys | undefined;
 }
 
-export interface UndoProposal {
-  /** Undefined if the new cluster never served clients, or goes on without this member. */
-  readonly written: WrittenSince | undefined;
-  /** The new cluster, if this host has built it. */
-  readonly cluster: OldCluster | undefined;
-  readonly undeclared: readonly OldMember[];
-}
-
-export const WITHDRAW_STEP = 'undo-withdraw';
-
-/** @throws WardenError `refused` while another member of a cluster that this host has built is running */
-export async function proposeUndo(journal: Journal, context: RecoverContext): Promise<UndoProposal> {
-  const { member, restoreRecord, successor, done } = journal;
-  if (restoreRecord === undefined || !done.includes('check') || done.includes('undo-stop-etcd'))
-    return { written: undefined, cluster: undefined, undeclared: [] };
-  const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
+/** Probes the cluster that this host has built or joined. */
+export async function observeSuccessor(journal: SavedJournal, recorded: Recorded, context: RecoverContext): Promise<Observation> {
+  const { member, successor } = journal;
   const probe = new AddressProbe({ ...member, identity: undefined }, context);
-  const own = (await probe.sight([])).find(({ clusterId }) => clusterId === successor);
-  const lists = [own === undefined ? [] : await probe.fetchMembers(own), (disk?.summary.members ?? []).map(listedFrom)];
+  const joined = journal.mode === 'join' ? [{ peerUrls: [], clientUrls: [journal.joining.endpoint] }] : [];
+  const responding = (await probe.sight(joined)).filter(({ clusterId }) => clusterId === successor);
+  const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
+  const onDisk = disk?.log !== undefined && hex(disk.log.clusterId) !== successor ? [] : (disk?.summary.members ?? []).map(listedFrom);
+  const lists = [...(await Promise.all(responding.map((each) => probe.fetchMembers(each)))), onDisk];
   const cluster = await probe.describe(successor, lists.find(({ length }) => length > 0) ?? []);
-  const later = supersededBy(mergeSuccessions([...storedSuccessions(context), ...(await probe.successions())]), successor!);
-  if (later !== undefined && !journal.rebuild!.clusters.some(({ clusterId }) => clusterId === later))
-    throw refused(
-      `cluster ${later} has superseded the cluster of this recovery since`,
-      'undo that recovery first, or join it with `recover --join`',
-    );
-  const running = cluster.members.filter(isRunning);
-  if (running.length > 0)
-    throw refused(
-      `the new cluster has ${running.length === 1 ? 'another running member' : 'other running members'}: ${running.map(({ name }) => name).join(', ')}`,
-      `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`member remove\` or \`kubeadm reset\``,
-    );
-  const start = BigInt(restoreRecord.revision);
-  const keys = await countWrites(journal, context).catch(() => undefined);
-  context.signal.throwIfAborted();
-  const revision = own?.status?.revision ?? disk?.summary.head.revision ?? start;
-  return { written: { revisions: revision - start, keys }, cluster, undeclared: mustBeDeclared([cluster]) };
+  return probe.observe([cluster], journal.mode === 'join' ? (await probe.readThrough(cluster)).reads : [], recorded);
 }
 
-/** @param lost from `--lost` */
-export function undoSteps(journal: Journal, lost: readonly string[]): RecoveryStep[] {
-  const { member, joining, successor, successions = [], done } = journal;
-  // A recovery that only waited for the other members has changed nothing.
-  if (joining === undefined && !done.includes('stop-others') && journal.wasStopped !== true && journal.rebuild!.running.length > 0)
-    return [];
-  const leave: RecoveryStep = { name: 'undo-leave', title: `remove ${member.name} from the new cluster`, run: leaveSuccessor };
-  const stops = stopSteps(member, 'undo-');
-  const withdraw: RecoveryStep = { name: WITHDRAW_STEP, title: 'withdraw the succession in the stores', run: withdrawSuccessions };
-  const start: RecoveryStep = {
-    name: 'undo-start-etcd',
-    title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
-    run: (_, context) => startOld(journal, lost, context),
+export async function readWritten(journal: RebuildJournal, context: RecoverContext): Promise<WrittenSince> {
+  const { member, restoreRecord, successor } = journal;
+  const { signal } = context;
+  const own = (await new AddressProbe(member, context).sight([])).find(({ clusterId }) => clusterId === successor);
+  const keys = await countWrites(journal, context).catch(() => undefined);
+  const disk = own?.status === undefined ? await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined) : undefined;
+  signal.throwIfAborted();
+  const start = BigInt(restoreRecord!.revision);
+  return { revisions: (own?.status?.revision ?? disk?.summary.head.revision ?? start) - start, keys };
+}
+
+export interface UndoRequest {
+  /** The values of `--lost`. */
+  readonly lost: readonly string[];
+  /** The new cluster, as far as it is known. */
+  readonly cluster: OldCluster | undefined;
+  readonly recorded: Recorded;
+}
+
+export function undoSteps(journal: SavedJournal, request: UndoRequest): RecoveryStep<SavedJournal>[] {
+  return stepsOf(undoOrder(journal.member, journal), undoWorkOf(journal, request), journal.done);
+}
+
+/** Returns the steps that put the old member back without starting it. */
+export function takeBackSteps(journal: SavedJournal, recorded: Recorded): RecoveryStep<SavedJournal>[] {
+  return stepsOf(takeBackOrder(journal.member, journal), undoWorkOf(journal, { lost: [], cluster: undefined, recorded }), journal.done);
+}
+
+function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoStepName, StepWork<SavedJournal>> {
+  const { member } = journal;
+  const host = hostWorkOf(member);
+  return {
+    'undo-stop-clients': host['stop-clients'],
+    'undo-leave': {
+      title: `remove ${member.name} from the new cluster`,
+      run: (_, context) => (journal.mode === 'join' ? leaveSuccessor(journal, request.cluster, context) : Promise.resolve([])),
+    },
+    'undo-stop-etcd': host['stop-etcd'],
+    'undo-restore': { title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
+    'undo-withdraw': { title: 'withdraw the succession in the stores', run: withdrawSuccessions },
+    'undo-start-etcd': {
+      title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
+      run: (_, context) => startOld(journal, request, context),
+    },
+    'undo-start-clients': host['start-clients'],
   };
-  const starts = [start, ...(member.hasData ? startClientsSteps(member, 'undo-') : [])];
-  return [
-    ...stops.slice(0, -1),
-    ...(joining !== undefined && successor !== undefined ? [leave] : []),
-    ...stops.slice(-1),
-    { name: 'undo-restore', title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
-    // The daemons must not take the old cluster for a superseded one when it starts.
-    ...(successions.length > 0 ? [withdraw] : []),
-    ...(journal.rebuild?.controlPlane?.isNewHost === true ? [] : starts),
-  ];
 }
 
 /** The cluster shrinks with each host, so that it keeps its quorum until the last one. */
-async function leaveSuccessor({ member, joining, successor }: Journal, context: RecoverContext): Promise<StepNote[]> {
-  const access = { ...accessAt(context, joining!.endpoint), discover: true };
+async function leaveSuccessor(
+  { member, joining, successor }: JoinJournal,
+  cluster: OldCluster | undefined,
+  context: RecoverContext,
+): Promise<StepNote[]> {
+  const responding = (cluster?.members ?? []).flatMap(({ state, clientUrls }) => (state === 'responds' ? clientUrls : []));
+  const isOff = responding.length > 0 && !responding.includes(joining.endpoint);
+  // The password goes only to an address that the operator named, or to this host.
+  const named = { ...accessOf(context.cluster), endpoints: [isOff ? member.localUrl : joining.endpoint], discover: true };
+  const access = isOff ? accessThrough(named, responding) : named;
   const probe = (): ReturnType<typeof probeCluster> => probeCluster(access, { signal: context.signal, reads: true });
   let view = await probe().catch(asError);
   context.signal.throwIfAborted();
   if (view instanceof Error || hex(view.clusterId) !== successor || !view.quorum)
-    return [{ warning: `${member.name} was not removed from cluster ${successor}, which has no quorum at ${joining!.endpoint}` }];
+    return [{ warning: `${member.name} was not removed from cluster ${successor}, which has no quorum at ${access.endpoints.join(', ')}` }];
   const own = view.members.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url)));
-  if (own === undefined) return [];
+  if (own === undefined || (!own.learner && view.voters === 1)) return [];
+  // etcd refuses a removal that would end its quorum.
+  const staying = view.members.filter((each) => each !== own && !each.learner);
+  if (!own.learner && staying.filter(({ reachable }) => reachable).length < majorityOf(staying))
+    return [{ warning: `${member.name} stays a member of cluster ${successor}, which has no quorum without it` }];
   if (view.leader === own.id) {
     await transferLeadershipFrom(view, own, { access, context });
     view = await probe();
@@ -117,7 +127,7 @@ async function leaveSuccessor({ member, joining, successor }: Journal, context: 
   return [`removed ${member.name} from cluster ${successor}`];
 }
 
-async function putBack(journal: Journal, { signal }: RecoverContext): Promise<StepNote[]> {
+async function putBack(journal: SavedJournal, { signal }: RecoverContext): Promise<StepNote[]> {
   await leavePrivateAddress(journal, signal);
   const kept = await putOldDataBack(journal);
   await putFilesBack(journal, signal);
@@ -127,12 +137,14 @@ async function putBack(journal: Journal, { signal }: RecoverContext): Promise<St
   return ['put the old data and settings back', ...(kept.length === 0 ? [] : [`the new data is in ${kept.join(' and ')}`])];
 }
 
-export function withdrawnOf({ state, successions = [], earlier }: Journal): Succession[] {
-  const own = state === 'undone' || state === 'undoing' ? successions.map((each) => ({ ...each, withdrawn: true as const })) : [];
-  return [...earlier.filter(({ withdrawn }) => withdrawn === true), ...own];
+/** Returns the records of the recoveries that were undone on this host, which the stores may not know yet. */
+export function withdrawnOf(journal: SavedJournal): Succession[] {
+  const isUndone = journal.mode === 'rebuild' && (journal.state === 'undone' || journal.state === 'undoing');
+  const own = isUndone ? (journal.successions ?? []).map((each) => ({ ...each, withdrawn: true as const })) : [];
+  return [...journal.earlier.filter(({ withdrawn }) => withdrawn === true), ...own];
 }
 
-async function withdrawSuccessions(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+async function withdrawSuccessions(journal: SavedJournal, context: RecoverContext): Promise<StepNote[]> {
   const outcomes = await publishSuccessions(context.inputs.stores, context.cluster.name, withdrawnOf(journal), context);
   const failures = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`store ${store}: ${error.message}`]));
   journal.owesStores = outcomes.length === 0 || failures.length > 0;
@@ -141,48 +153,44 @@ async function withdrawSuccessions(journal: Journal, context: RecoverContext): P
   return [{ warning: `the stores may still have the succession (${why}): run \`recover --undo\` again, with the stores` }];
 }
 
-async function startOld(journal: Journal, lost: readonly string[], context: RecoverContext): Promise<StepNote[]> {
-  const { member, joining } = journal;
+async function startOld(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<StepNote[]> {
+  const { member } = journal;
   const service = serviceOf(member);
   if (!member.hasData) {
     await service.release?.(context.signal);
     return [];
   }
-  if (joining !== undefined) await refuseSecondQuorum(journal, lost, context);
+  await refuseSecondQuorum(journal, request, context);
   const failure = await tryStart(member, context.signal);
   return [
     failure === undefined ? `started the old member ${member.name}` : { warning: `the old member ${member.name} is down: ${failure}` },
   ];
 }
 
-/** The old members must not regain their quorum while the new cluster runs. */
-async function refuseSecondQuorum(
-  { member, joining, successor }: Journal,
-  lost: readonly string[],
-  context: RecoverContext,
-): Promise<void> {
-  const { endpoint } = joining!;
-  const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
+async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: UndoRequest, context: RecoverContext): Promise<void> {
+  const { member } = journal;
+  const { signal } = context;
+  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+  const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
+  const listed =
+    disk?.summary.members.map(listedFrom) ?? (journal.mode === 'rebuild' ? journal.rebuild.clusters[0]!.members.map(listedOf) : []);
   const probe = new AddressProbe(member, context);
-  const { members } = await probe.describe(member.identity?.clusterId, (disk?.summary.members ?? []).map(listedFrom));
-  const sightings = await probe.sight([{ peerUrls: [], clientUrls: [endpoint] }]);
-  const own = member.identity?.clusterId;
-  // Without a login, a cluster shows only its ID.
-  const isRunningThere = sightings.some(({ clusterId, endpoint: at, records = [] }) => {
-    const claims = records.filter((each) => each.successor === clusterId && each.predecessor === own);
-    return claims.length > 0 ? !claims.every(isOverruled) : clusterId === successor || (at === endpoint && clusterId !== own);
-  });
-  const declared = resolveLost(lost, [{ clusterId: own, members }]).some(({ clientUrls }) =>
-    clientUrls.map(hostOf).includes(hostOf(endpoint)),
-  );
-  const isUnknown = successor !== undefined && !declared && (await probePort(endpoint, context.signal)) === 'unknown';
-  const voters = members.filter((each) => !each.learner && (each.state === 'self' || isRunning(each)));
-  if ((isRunningThere || isUnknown) && voters.length >= majorityOf(members))
-    throw new WardenError('partial', `${member.name} has its old data again, but stays stopped: two clusters would have a quorum`, {
-      hint: `run \`${command('etcd-warden', 'recover', '--undo')}\` on ${hostOf(endpoint)}, then again on this host${isUnknown ? `. If that host is off and stays off, add ${command('--lost', hostOf(endpoint))}` : ''}`,
-    });
+  const [cluster] = await Promise.all([
+    probe.describe(member.identity?.clusterId, listed),
+    probe.sight(endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }]),
+  ]);
+  const there = cluster.members.find(({ state, clientUrls }) => state === 'listens' && clientUrls.includes(endpoint ?? ''));
+  const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));
+  const observed = await probe.observe([cluster], [], { ...recorded, successions: [...recorded.successions, ...withdrawnOf(journal)] });
+  const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
+  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, isForced });
+  if (refusal !== undefined) throw refusal;
 }
 
-function isOverruled({ choice, predecessor }: Succession): boolean {
-  return choice?.clusterId === predecessor;
+/** A member that starts without a quorum serves only its peers, so this uses the peer certificate of this host's member. */
+async function fetchPeerClusterId(other: OldMember, member: LocalMember, signal: AbortSignal): Promise<string | undefined> {
+  const launch = await serviceOf(member).readLaunch(signal);
+  const tls = { certFile: valueOf(launch, 'peer-cert-file'), keyFile: valueOf(launch, 'peer-key-file') };
+  const [peer] = await probePeers([listedOf(other)], tls, { signal, timeoutMs: PEER_TIMEOUT_MS });
+  return peer?.clusterId === undefined ? undefined : hex(peer.clusterId);
 }

@@ -1,81 +1,160 @@
-/** Waits until the other members have stopped. */
+/** Waits until the other members have stopped, and starts the new member only if no other host recovers the same cluster. */
 import { WardenError } from '../errors.ts';
+import { withMember } from '../etcd/client/member-client.ts';
 import { openMaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import { recoveringKey } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { refused } from '../restore/errors.ts';
+import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
+import { parseKeyValue } from '../mvcc/key-value.ts';
+import { listRecoveries, publishClaim } from '../succession/claims.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
-import type { RecoverContext } from './context.ts';
-import { hasStoppedHost, type Journal, retireJournal } from './journal.ts';
-import { joinCommandOf, locationOf } from './next-steps.ts';
-import { AddressProbe, isRunning, listedOf, othersOf } from './old-cluster.ts';
-import type { OldMember } from './types.ts';
+import { serveClaim } from './claim-port.ts';
+import { accessAt, type RecoverContext } from './context.ts';
+import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
+import { locationOf, othersOf } from './decide/members.ts';
+import { hasChangedHost } from './decide/progress.ts';
+import type { OldMember } from './decide/types.ts';
+import { serviceOf, startAndWait } from './host/service.ts';
+import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
+import { joinCommandOf } from './next-steps.ts';
+import { AddressProbe, type Recorded } from './old-cluster.ts';
 
 const POLL_MS = 500;
 const KEY_TIMEOUT_MS = 3_000;
+/** A rival's peer port is closed between its claim and the start of its etcd. A claim is held for longer than that takes. */
+const HOLD_MS = 5_000;
+/** A rival that gives way needs a round of probes, and a write to its stores. */
+const GIVE_WAY_MS = 30_000;
+const NOTHING_RECORDED: Recorded = { successions: [], claims: [] };
+
+async function probeOthers(
+  journal: RebuildJournal,
+  { awaited = [], stored = NOTHING_RECORDED }: { readonly awaited?: readonly string[]; readonly stored?: Recorded },
+  context: RecoverContext,
+): Promise<{ readonly gate: Gate; readonly probe: AddressProbe }> {
+  const probe = new AddressProbe(journal.member, context);
+  const clusters = await probe.describeAgain(journal.rebuild.clusters);
+  const reads = yieldsToQuorum(journal) ? (await probe.readThrough(clusters[0]!)).reads : [];
+  const observed = await probe.observe(clusters, reads, { ...stored, successions: [...journal.earlier, ...stored.successions] });
+  return { gate: evaluateOthers(observed, journal, awaited), probe };
+}
 
 /**
- * Also probes the members that were off at the question, which may have been long ago.
+ * Also probes the members that were off at the confirmation, which may have been long ago.
  * @param flags those that a command on another host needs
  * @param running the names of the members that must be seen to have stopped
  * @returns the names of the members that it waited for
- * @throws WardenError `timeout`; `refused` if the cluster has regained its quorum
+ * @throws WardenError `timeout`; `refused` if the cluster has regained its quorum, or has another successor
  */
 export async function waitForOthers(
-  journal: Journal,
+  journal: RebuildJournal,
   { flags, running }: { readonly flags: readonly string[]; readonly running: readonly string[] },
   context: RecoverContext,
 ): Promise<string[]> {
-  const { member } = journal;
-  const { clusters, lost, named, hadQuorum } = journal.rebuild!;
+  const { clusters, lost } = journal.rebuild;
   const { clusterId } = clusters[0]!;
-  if (othersOf(clusters).length === 0) return [];
-  const awaited = new Set(running.filter((name) => !lost.includes(name)));
+  let awaited = running.filter((name) => !lost.includes(name));
+  const all = new Set(awaited);
   const printed = new Set<string>();
-  const deadlineMs = performance.now() + context.waitMs;
-  for (let watched = othersOf(clusters); ;) {
-    const probe = new AddressProbe(member, context);
-    const { members } = await probe.describe(clusterId, watched.map(listedOf));
-    const hasLeader = (await probe.sight([])).some((each) => each.clusterId === clusterId && (each.status?.leader ?? 0n) !== 0n);
-    if (hasLeader && named === '' && !hadQuorum) {
-      if (hasStoppedHost(journal))
-        throw refused(
-          'the old cluster has a quorum again, and may have newer data',
-          'to keep that cluster, undo the recovery. To give it up, first stop its members with `recover --join`',
-        );
-      await retireJournal(journal);
-      throw refused(
-        'the cluster has a quorum again, so nothing was changed',
-        'run `etcd-warden recover --undo` on the hosts that have stopped',
-      );
+  for (const deadlineMs = performance.now() + context.waitMs; ; await wait(POLL_MS, context.signal)) {
+    const { gate, probe } = await probeOthers(journal, { awaited }, context);
+    if (gate.action === 'go') return [...all];
+    if (gate.action !== 'wait') {
+      if (!hasChangedHost(journal)) await retireJournal(journal);
+      throw gate.action === 'refuse' ? gate : gate.refusal;
     }
-    for (const other of members.filter(isRunning)) awaited.add(other.name);
-    // A host that falls silent may only be cut off.
-    watched = members.filter(({ name, state }) => awaited.has(name) && state !== 'stopped' && state !== 'replaced');
-    if (watched.length === 0) return [...awaited];
-    const unprinted = watched.filter(({ name }) => !printed.has(name));
+    awaited = gate.members.map(({ name }) => name);
+    const unprinted = gate.members.filter(({ name }) => !printed.has(name));
     if (unprinted.length > 0) {
+      // A resume must not take these members for lost ones.
+      journal.rebuild.running = [...new Set([...journal.rebuild.running, ...awaited])];
+      await saveJournal(journal);
+      const hasLeader = (await probe.sight([])).some((each) => each.clusterId === clusterId && (each.status?.leader ?? 0n) !== 0n);
       if (hasLeader) await announce(await probe.accessTo(clusterId), clusterId!, context);
       context.print(instructionsFor(unprinted, journal, flags));
     }
-    for (const { name } of unprinted) printed.add(name);
-    const names = watched.map(({ name }) => name);
+    for (const name of awaited) for (const set of [all, printed]) set.add(name);
+    const names = awaited.join(', ');
     if (performance.now() > deadlineMs)
-      throw new WardenError('timeout', `${names.join(', ')} did not stop within ${formatDurationShort(context.waitMs)}`, {
-        hint: `${hasStoppedHost(journal) ? 'etcd stays stopped' : 'nothing was changed'} on this host. Run the same command again to keep waiting; if a host is off by now, add --lost ${names.join(',')}`,
+      throw new WardenError('timeout', `${names} did not stop within ${formatDurationShort(context.waitMs)}`, {
+        hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
-    context.progress({ step: 'stop-others', message: `waiting until ${names.join(', ')} ${names.length === 1 ? 'has' : 'have'} stopped` });
-    await wait(POLL_MS, context.signal);
+    context.progress({ step: 'stop-others', message: `waiting until ${names} ${awaited.length === 1 ? 'has' : 'have'} stopped` });
   }
 }
 
-function instructionsFor(others: readonly OldMember[], { member }: Journal, flags: readonly string[]): string {
+/** @throws WardenError `refused` if another host recovers the cluster, or the old cluster has regained its quorum */
+export async function startWithoutRival(journal: RebuildJournal, flags: readonly string[], context: RecoverContext): Promise<void> {
+  const { member } = journal;
+  const { signal } = context;
+  const service = serviceOf(member);
+  let mayBeStarting = false;
+  while (!(await service.isStarted(signal))) {
+    const gate = await claimCluster(journal, context);
+    if (gate.action === 'refuse') throw gate;
+    if (gate.action === 'go') {
+      ({ mayBeStarting } = gate);
+      break;
+    }
+    await waitForOthers(journal, { flags, running: gate.members.map(({ name }) => name) }, context);
+  }
+  journal.mayHaveServed = true;
+  const closedMs = performance.now();
+  await startAndWait(member, member.localUrl, signal);
+  if (!mayBeStarting || performance.now() - closedMs < HOLD_MS) return;
+  // The start took so long that a rival may have seen neither the claim nor etcd.
+  const { gate } = await probeOthers(journal, {}, context);
+  if (gate.action !== 'refuse' || gate.rule !== 'rival') return;
+  await service.stop(signal);
+  throw gate;
+}
+
+/** Makes the claim visible in the stores and at the peer port, and only then looks for rivals. Unless it may go on, it withdraws. */
+async function claimCluster(journal: RebuildJournal, context: RecoverContext): Promise<Exclude<Gate, { action: 'outwait' }>> {
+  const { signal, inputs, cluster } = context;
+  context.progress({ step: 'start-etcd', message: 'checking that no other host recovers this cluster' });
+  const claim = await nextClaim(journal, context);
+  const hasPeers = othersOf(journal.rebuild.clusters).length > 0;
+  const close = hasPeers ? await serveClaim(claim, await serviceOf(journal.member).readLaunch(signal)) : undefined;
+  try {
+    const claimedMs = performance.now();
+    const stores = await publishClaim(inputs.stores, cluster.name, claim, context);
+    for (let stored = await listRecoveries(stores, cluster.name, context); ; await wait(POLL_MS, signal)) {
+      const heldMs = performance.now() - claimedMs;
+      const { gate } = await probeOthers(journal, { stored }, context);
+      if (gate.action === 'outwait' && heldMs < GIVE_WAY_MS) {
+        const now = await listRecoveries(stores, cluster.name, context);
+        // A store that no longer responds has not withdrawn anything.
+        if (now.isComplete) stored = now;
+      } else if (gate.action !== 'go') {
+        if (journal.mayHaveServed !== true)
+          await publishClaim(stores, cluster.name, { ...(await nextClaim(journal, context)), withdrawn: true }, context);
+        return gate.action === 'outwait' ? gate.refusal : gate;
+      } else if (!gate.mayBeStarting || heldMs >= HOLD_MS) {
+        journal.mayHaveServed = true;
+        await saveJournal(journal);
+        return gate;
+      }
+    }
+  } finally {
+    await close?.();
+  }
+}
+
+async function nextClaim(journal: RebuildJournal, { now }: RecoverContext): Promise<Claim> {
+  const serial = (journal.claimSerial = (journal.claimSerial ?? 0) + 1);
+  await saveJournal(journal);
+  const predecessors = [...new Set(journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []))];
+  const { clientUrl } = journal.member;
+  return { schema: CLAIM_SCHEMA, successor: journal.successor!, predecessors, serial, time: now().toISOString(), clientUrl };
+}
+
+function instructionsFor(others: readonly OldMember[], { member }: RebuildJournal, flags: readonly string[]): string {
   const lines = others.flatMap((other) => [`on ${locationOf(other)}:`, `    ${joinCommandOf(member, other, flags)}`]);
-  return ['', 'Run this on the other hosts now. It stops the member there, and joins it to the new cluster later.', '', ...lines, ''].join(
-    '\n',
-  );
+  const heading = 'Run this on the other hosts now. It stops the member there, and joins it to the new cluster later.';
+  return ['', heading, 'If `recover` is waiting there too, stop that one with Ctrl-C first.', '', ...lines, ''].join('\n');
 }
 
 /** Lets `--join` tell a new recovery from a repeated command. Under an alarm etcd rejects the write, and `--join` needs none. */
@@ -92,11 +171,10 @@ async function announce(
 }
 
 /** Whether a recovery of this cluster has waited for its members. A restored database can carry the key of an earlier cluster. */
-export async function isAnnounced(access: ClusterAccess, clusterId: string, { cluster, signal }: RecoverContext): Promise<boolean> {
-  const client = openMaintenanceClient(access, { keyPrefix: cluster.keyPrefix });
-  try {
-    return (await client.readKey(recoveringKey(cluster.keyPrefix), signal)) === clusterId;
-  } finally {
-    client.close();
-  }
+export async function isAnnounced(endpoint: string, clusterId: string, context: RecoverContext): Promise<boolean> {
+  const request = { key: Buffer.from(recoveringKey(context.cluster.keyPrefix)), serializable: true };
+  const page = await withTimeout(KEY_TIMEOUT_MS, context.signal, (limited) =>
+    withMember(accessAt(context, endpoint), endpoint, (client) => client.page(request, limited)),
+  ).catch(() => undefined);
+  return page?.records.some((record) => parseKeyValue(record).value.toString() === clusterId) === true;
 }

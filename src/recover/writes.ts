@@ -5,7 +5,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { accessAt, type RecoverContext } from './context.ts';
-import type { Journal } from './journal.ts';
+import type { RebuildJournal } from './journal.ts';
 
 export interface WrittenKeys {
   readonly written: number;
@@ -44,7 +44,10 @@ export async function countOwnKeys(access: ClusterAccess, { cluster: { keyPrefix
   return count;
 }
 
-export async function countWrites({ member, restoreRecord, ownKeyCount = 0 }: Journal, context: RecoverContext): Promise<WrittenKeys> {
+export async function countWrites(
+  { member, restoreRecord, ownKeyCount = 0 }: RebuildJournal,
+  context: RecoverContext,
+): Promise<WrittenKeys> {
   const start = BigInt(restoreRecord!.revision);
   const isOwn = ownKeys(context.cluster.keyPrefix);
   const examples: string[] = [];

@@ -38,7 +38,7 @@ const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
 };
 // Pure directories take and return bytes or plain objects, and use no clock, disk or network. A nested one imports
 // nothing from its parent directory either.
-const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'maintenance/planner'];
+const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'maintenance/planner', 'recover/decide'];
 const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util', 'hash-wasm', 'yaml', '@noble/ciphers/salsa.js']);
 // Pure directories may import these outside files, which contain only tables, types and pure functions.
 const PLAIN_FILES = new Set([
@@ -52,6 +52,10 @@ const PLAIN_FILES = new Set([
   'util/yaml-errors.ts',
   'util/quote.ts',
   'step.ts',
+  'format/claim.ts',
+  'format/succession.ts',
+  'restore/errors.ts',
+  'restore/plan/shell.ts',
 ]);
 /** Matches the source and data files of this project. */
 const PROJECT_FILE = /\.(?:ts|json)$/;

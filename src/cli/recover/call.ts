@@ -1,14 +1,14 @@
-/** What the modes of `recover` share: the question, the run, and the form of the result. */
+/** What the modes of `recover` share: the confirmation, the run, and the form of the result. */
 import { ERRORS } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
+import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';
+import { hasStoppedHost } from '../../recover/decide/progress.ts';
+import type { OldCluster, OldMember } from '../../recover/decide/types.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
-import { hasStoppedHost, type Journal, retireJournal, saveJournal } from '../../recover/journal.ts';
-import { RECORD_STEP } from '../../recover/rebuild.ts';
-import { findUndeclared, resolveLost } from '../../recover/rules.ts';
-import { type RecoveryStep, remainingOf, runSteps } from '../../recover/steps.ts';
-import type { OldCluster, OldMember } from '../../recover/types.ts';
-import { refused } from '../../restore/errors.ts';
+import { retireJournal, type SavedJournal, saveJournal } from '../../recover/journal.ts';
+import type { Findings } from '../../recover/plan.ts';
+import { type RecoveryStep, runSteps, withHostState } from '../../recover/steps.ts';
 import { type Step, stepJson } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -23,10 +23,9 @@ export interface Call {
   readonly context: RecoverContext;
   /** As it is now. */
   readonly member: LocalMember;
-  /** This host has no kubeadm control plane that could start. */
-  readonly needsControlPlane?: boolean;
   /** Of the last recovery or join on this host. */
-  readonly journal: Journal | undefined;
+  readonly journal: SavedJournal | undefined;
+  readonly findings: Findings;
 }
 
 export const SOURCE_OPTIONS = ['latest', 'at', 'revision', 'fromDataDir', 'onto'] as const;
@@ -47,39 +46,38 @@ export function remoteFlagsOf({ options }: Invocation): string[] {
   return [...givenFlags(options, 'call', selection, given), ...givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given)];
 }
 
-/** A run that has moved no data, or whose new member has taken its place, does not block a different one. */
-export function refuseUnfinished(journal: Journal | undefined): void {
-  if (journal === undefined || journal.state === 'finished' || journal.state === 'undone') return;
-  const { state, done, successor, rebuild, joining } = journal;
-  if (state === 'undoing') {
-    if (done.includes('undo-restore')) return;
-    throw refused('an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
-  }
-  if (successor === undefined || done.includes(rebuild === undefined ? 'join' : RECORD_STEP)) return;
-  // The named source is quoted already.
-  const same = [command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])), rebuild?.named]
-    .join(' ')
-    .trim();
-  throw refused(
-    'a different recovery on this host has not finished',
-    `continue it with \`${same}\`, or run \`etcd-warden recover --undo\``,
-  );
+export const START_MAY_SUFFICE =
+  "this host's data is intact, and etcd is only stopped. Starting it here and on the other hosts may be enough, and loses nothing";
+
+/** From here on, the loss of the terminal does not end the command. */
+export function ignoreHangup(): void {
+  process.on('SIGHUP', () => undefined);
 }
 
 export interface Screen {
   readonly action: 'rebuild' | 'join' | 'undo';
+  /** What to try instead. It comes before everything else. */
+  readonly first?: string | undefined;
   readonly headline: string;
   /** What was found, which data is used, and what is lost. */
   readonly facts: readonly (readonly [name: string, value: Text])[];
   readonly details?: Text;
   readonly warnings: readonly string[];
-  readonly steps: readonly RecoveryStep[];
+  readonly steps: readonly { readonly name: string; readonly title: string }[];
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-function screenText({ headline, facts, details, warnings, steps }: Screen): Text {
+function screenText({ first, headline, facts, details, warnings, steps }: Screen): Text {
   const plan = steps.map(({ title }, index) => `${`${index + 1}.`.padEnd(steps.length > 9 ? 3 : 2)} ${title}`);
-  return [headline, '', fields([...facts, ['steps', plan.length === 0 ? undefined : plan]]), '', details, labelled('warning', warnings)];
+  return [
+    first !== undefined && [labelled('note', [first]), ''],
+    headline,
+    '',
+    fields([...facts, ['steps', plan.length === 0 ? undefined : plan]]),
+    '',
+    details,
+    labelled('warning', warnings),
+  ];
 }
 
 function jsonOf({ member, context, invocation }: Call, { action, steps, json }: Screen): Record<string, unknown> {
@@ -97,6 +95,8 @@ function jsonOf({ member, context, invocation }: Call, { action, steps, json }: 
 export interface Question {
   /** Completes `confirmation required: ...`. */
   readonly what: string;
+  /** A resume repeats its command, so `--lost` may name members that have started since. */
+  readonly isResumed?: boolean;
   /** The members that have to be declared off, and the clusters in which `--lost` is looked up. */
   readonly undeclared?: readonly OldMember[];
   readonly clusters?: readonly OldCluster[];
@@ -106,11 +106,11 @@ export interface Question {
 export async function ask(
   call: Call,
   screen: Screen,
-  { what, undeclared = [], clusters = [] }: Question,
+  { what, undeclared = [], clusters = [], isResumed = false }: Question,
 ): Promise<CommandResult | OldMember[]> {
   const { invocation, context } = call;
   const { options, output, json } = invocation;
-  let lost = clusters.length === 0 ? [] : resolveLost(listOption(invocation, 'lost'), clusters);
+  let lost = clusters.length === 0 ? [] : resolveLost(listOption(invocation, 'lost'), clusters, isResumed);
   let refusal = findUndeclared(undeclared, lost);
   if (options['dryRun'] === true)
     return {
@@ -133,11 +133,16 @@ export async function ask(
   }
   if (refusal !== undefined) throw refusal;
   await confirm(invocation, what, `${what}? Nothing is deleted.`);
+  ignoreHangup();
   return lost;
 }
 
 /** Runs the steps that are left. A new journal replaces that of the last run. */
-export async function perform(call: Call, journal: Journal, steps: readonly RecoveryStep[]): Promise<ProcedureOutcome> {
+export async function perform<Journal extends SavedJournal>(
+  call: Call,
+  journal: Journal,
+  steps: readonly RecoveryStep<Journal>[],
+): Promise<ProcedureOutcome> {
   const { invocation, context } = call;
   const { output, options } = invocation;
   if (call.journal !== undefined && call.journal !== journal) {
@@ -149,7 +154,9 @@ export async function perform(call: Call, journal: Journal, steps: readonly Reco
     if (event.finished !== true || output.live || options['quiet'] === true) context.progress(event);
     else output.err(render(event.message, output.errWidth));
   };
-  const outcome = await runSteps(remainingOf(steps, journal), journal, { ...context, progress });
+  const outcome = await runSteps(steps, journal, { ...context, progress }).catch(async (error: unknown) => {
+    throw await withHostState(error, journal, true);
+  });
   journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
   await saveJournal(journal);
   return outcome;
@@ -159,6 +166,10 @@ export interface Ending {
   readonly summary: string;
   readonly next: readonly Step[];
   readonly later: readonly Step[];
+  /** Where the old data is. */
+  readonly kept: readonly string[];
+  /** Only JSON has its command: on a screen it could be pasted together with the urgent steps. */
+  readonly cleanUp: readonly Step[];
   readonly isPartial: boolean;
   readonly json: Readonly<Record<string, unknown>>;
 }
@@ -173,12 +184,16 @@ export function resultOf(call: Call, screen: Screen, { steps, warnings }: Proced
       steps,
       warnings: [...screen.warnings, ...warnings],
       next: ending.next.map(stepJson),
-      later: ending.later.map(stepJson),
+      later: [...ending.later, ...ending.cleanUp].map(stepJson),
     },
     // What is urgent comes last, where a terminal shows it.
     text: [
       '',
       ending.later.length > 0 && ['for later:', stepsText(ending.later)],
+      ending.kept.length > 0 && [
+        `the old data is in ${ending.kept.join(' and ')}, unencrypted. \`recover --undo\` needs it; remove it after a few days, if the cluster is healthy`,
+        '',
+      ],
       ending.summary,
       labelled('warning', warnings),
       nextText(ending.next),

@@ -1,43 +1,69 @@
-/** Implements `recover --join`. */
+/** Shows, confirms and runs `recover --join`. */
+import type { JoinDecision } from '../../recover/decide/types.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
-import { endpointOf, joinSteps, proposeJoin } from '../../recover/join.ts';
-import { type Journal, newJournal } from '../../recover/journal.ts';
+import { checkJoin, describeNewer, type JoinCheck, joinSteps } from '../../recover/join.ts';
+import { type JoinJournal, newJournal } from '../../recover/journal.ts';
 import { cleanUpSteps } from '../../recover/next-steps.ts';
-import { readSituation } from '../../recover/situation.ts';
-import { remainingOf } from '../../recover/steps.ts';
-import { withdrawnOf } from '../../recover/undo.ts';
+import { takeBackSteps, withdrawnOf } from '../../recover/undo.ts';
 import type { CommandResult } from '../command.ts';
-import { textOption } from '../options.ts';
-import { ask, type Call, clusterJson, healthyResult, membersText, perform, refuseUnfinished, resultOf, type Screen } from './call.ts';
+import { ask, type Call, clusterJson, membersText, perform, resultOf, type Screen } from './call.ts';
 
-export async function join(call: Call): Promise<CommandResult> {
-  const { invocation, context, member, journal: last } = call;
-  const host = textOption(invocation, 'join')!.trim();
-  if (last?.state === 'running' && last.joining?.host === host) {
-    const { endpoint } = last.joining;
-    const steps = remainingOf(joinSteps(last.member, endpoint), last);
-    const headline = `Continue joining ${member.name} to the cluster at ${endpoint}.`;
-    return confirmAndJoin(call, last, { action: 'join', headline, facts: [], warnings: [], steps, json: { joins: endpoint } });
+export async function join(call: Call, decision: JoinDecision, host: string): Promise<CommandResult> {
+  const { context, journal: last, findings } = call;
+  const { situation, recorded } = findings;
+  const { endpoint, start } = decision;
+  const member = start === 'new' ? call.member : last!.member;
+  const newRun = async (): Promise<JoinJournal> => {
+    const earlier = [...(situation ?? recorded).successions, ...(last === undefined ? [] : withdrawnOf(last))];
+    return { ...(await newJournal(member, earlier, context.now())), mode: 'join', joining: { host, endpoint } };
+  };
+  let journal = start === 'resume' && last?.mode === 'join' ? last : await newRun();
+  const takeBack = start === 'take-back' ? takeBackSteps(last!, recorded) : [];
+  const checked = await checkJoin(journal, situation && (situation.disk?.databaseBytes ?? 0), context);
+  const screen = await joinScreen(call, decision, { ...checked, journal, steps: [...takeBack, ...joinSteps(journal)] });
+  const answer = await ask(call, screen, { what: `stop ${member.name} and join it to the recovered cluster` });
+  if (!Array.isArray(answer)) return answer;
+  if (start === 'take-back') {
+    last!.state = 'undoing';
+    await perform(call, last!, takeBack);
+    journal = await newRun();
   }
-  refuseUnfinished(last);
-  const situation = await readSituation(member, last === undefined ? [] : withdrawnOf(last), context);
-  const { current, quorum, successions } = situation;
-  const endpoint = endpointOf(host, situation);
-  const journal = await newJournal(member, { joining: { host, endpoint }, earlier: successions }, context.now());
-  const hasJoined = last?.joining !== undefined && last.state === 'finished' && last.successor === member.identity?.clusterId;
-  const proposal = await proposeJoin(situation, { journal, hasJoined }, context);
-  if (proposal === undefined)
-    return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${current.clusterId}`, [
-      `for a new recovery, start \`recover\` on ${host} first, then run this command again`,
-    ]);
-  const { succession, endsQuorum, newer, edits, warnings } = proposal;
-  return confirmAndJoin(call, journal, {
+  const outcome = await perform(call, journal, joinSteps(journal));
+  const kept = await listOldData(journal);
+  return resultOf(call, screen, outcome, {
+    summary: `JOINED: ${member.name} is a voter of cluster ${journal.successor}.`,
+    next: [],
+    later: [],
+    kept,
+    cleanUp: cleanUpSteps(journal, kept),
+    isPartial: false,
+    json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null },
+  });
+}
+
+async function joinScreen(
+  { context, findings: { situation } }: Call,
+  { endpoint, start, succession, endsQuorum }: JoinDecision,
+  { journal, edits, warnings, steps }: JoinCheck & { readonly journal: JoinJournal; readonly steps: Screen['steps'] },
+): Promise<Screen> {
+  const { member } = journal;
+  const newer = situation === undefined ? journal.newer : succession && (await describeNewer(member, succession, context.signal));
+  const current = situation?.current;
+  const hasQuorum = situation?.quorum !== undefined;
+  const found = current && [
+    `the old cluster ${current.clusterId ?? 'of unknown ID'} has ${hasQuorum ? 'a' : 'no'} quorum`,
+    membersText(current),
+  ];
+  return {
     action: 'join',
-    headline: `Join ${member.name}, which runs as ${member.label}, to the cluster that is recovered at ${endpoint}.`,
+    headline:
+      start === 'resume'
+        ? `Continue joining ${member.name} to the cluster at ${endpoint}.`
+        : `Join ${member.name}, which runs as ${member.label}, to the cluster that is recovered at ${endpoint}.`,
     facts: [
       [
         'found',
-        [`the old cluster ${current.clusterId ?? 'of unknown ID'} has ${quorum === undefined ? 'no' : 'a'} quorum`, membersText(current)],
+        start === 'take-back' ? 'the recovery on this host is unfinished, and no client has seen it. It is taken back first' : found,
       ],
       [
         'data',
@@ -52,22 +78,7 @@ export async function join(call: Call): Promise<CommandResult> {
       ...warnings,
       ...(endsQuorum ? [`stopping ${member.name} ENDS THE QUORUM of the old cluster, which then accepts no writes`] : []),
     ],
-    steps: joinSteps(member, endpoint),
-    json: { joins: endpoint, oldClusters: [clusterJson(current)], quorum: quorum !== undefined, endsQuorum, edits },
-  });
-}
-
-async function confirmAndJoin(call: Call, journal: Journal, screen: Screen): Promise<CommandResult> {
-  const { member } = journal;
-  const answer = await ask(call, screen, { what: `stop ${member.name} and join it to the recovered cluster` });
-  if (!Array.isArray(answer)) return answer;
-  const outcome = await perform(call, journal, joinSteps(member, journal.joining!.endpoint));
-  const kept = await listOldData(journal);
-  return resultOf(call, screen, outcome, {
-    summary: `JOINED: ${member.name} is a voter of cluster ${journal.successor}.`,
-    next: [],
-    later: cleanUpSteps(journal, kept),
-    isPartial: false,
-    json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null },
-  });
+    steps,
+    json: { joins: endpoint, ...(current && { oldClusters: [clusterJson(current)], quorum: hasQuorum, endsQuorum, edits }) },
+  };
 }

@@ -1,43 +1,36 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
 import type { Proposal } from '../../recover/assess.ts';
-import type { Journal } from '../../recover/journal.ts';
+import { othersOf } from '../../recover/decide/members.ts';
+import type { OldCluster, RebuildDecision } from '../../recover/decide/types.ts';
+import { serviceOf } from '../../recover/host/service.ts';
+import type { RebuildJournal } from '../../recover/journal.ts';
 import { describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
-import { othersOf } from '../../recover/old-cluster.ts';
-import type { RecoveryStep } from '../../recover/steps.ts';
-import type { FixedSource, NewControlPlane, Rebuild } from '../../recover/types.ts';
+import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
-import { type Call, clusterJson, membersText, type Screen } from './call.ts';
+import { type Call, clusterJson, membersText, type Screen, START_MAY_SUFFICE } from './call.ts';
 
 const V2_LOSS =
   'ALL DATA OF THE v2 API, which only the old data directory keeps. If an old member still responds, save it first: `curl ENDPOINT/v2/keys?recursive=true`';
 
-export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly RecoveryStep[]): Screen {
+export function rebuildScreen(call: Call, decision: RebuildDecision, proposal: Proposal, steps: Screen['steps']): Screen {
   const { invocation, context, member } = call;
-  const { rebuild, ranked, revisions, dropped, edits, undeclared } = proposal;
+  const { rebuild, ranked, revisions, dropped, edits } = proposal;
+  const { clusters, undeclared, startMaySuffice } = decision;
   const preview = proposal.preview && previewResult('summary', invocation, proposal.preview, context.inputs);
-  const { controlPlane, hadQuorum: hasQuorum } = rebuild;
-  const [own, ...more] = rebuild.clusters;
+  const { controlPlane } = rebuild;
   const unlisted = (context.inputs.catalog?.unreachable ?? []).map(
     ({ store, error }) => `store ${store} may hold newer data: ${error.message}`,
   );
   return {
     action: 'rebuild',
+    first: startMaySuffice ? `${START_MAY_SUFFICE}: \`${serviceOf(member).commands.start}\`` : undefined,
     headline: `Recover cluster ${context.cluster.name} on ${member.name}, which runs as ${member.label}.`,
     facts: [
-      ['found', [`cluster ${own!.clusterId ?? 'of unknown ID'} has ${hasQuorum ? 'a quorum' : 'no quorum'}`, membersText(own!)]],
-      ...more.map((other): [string, Text] => [
-        '',
-        [
-          other.clusterId === own!.clusterId
-            ? 'the newest backup lists these members'
-            : `the newest backup is of cluster ${other.clusterId}, which is superseded too`,
-          membersText(other),
-        ],
-      ]),
+      ...foundFacts(decision),
       [
         'data',
         [
@@ -45,7 +38,7 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
           ranked !== undefined && ranked.sources.length > 1 && isBest(ranked, rebuild.source) && ranked.why,
         ],
       ],
-      ['lost', [lossText(proposal, member.dataDir, context.now()), filterText(rebuild), proposal.losesV2 && V2_LOSS]],
+      ['lost', lossText({ ...proposal, clusters }, member.dataDir, context.now())],
       ['kubeadm', controlPlane && describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
@@ -54,14 +47,14 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
     warnings: [...proposal.warnings, ...unlisted],
     steps,
     json: {
-      oldClusters: rebuild.clusters.map(clusterJson),
-      quorum: hasQuorum,
+      oldClusters: clusters.map(clusterJson),
+      quorum: decision.quorum === 'yes',
       mustDeclareLost: undeclared.map(({ name }) => name),
       source: { ...sourceJson(rebuild.source), revision: String(revisions.source) },
       droppedEntries: dropped?.entries ?? 0,
       revisionsGoBack: goesBack(proposal),
       edits,
-      notes: proposal.notes,
+      notes: [...(startMaySuffice ? [START_MAY_SUFFICE] : []), ...proposal.notes],
       ...(controlPlane && { controlPlane: controlPlaneJson(controlPlane) }),
       ...(ranked && { newest: candidatesJson(ranked) }),
       ...(preview && { preview: preview.json }),
@@ -69,20 +62,50 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
   };
 }
 
-export function continuingScreen({ member, stamp, rebuild, restoreRecord }: Journal, steps: readonly RecoveryStep[]): Screen {
-  const { source, clusters, only, without } = rebuild!;
-  const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision;
+/** The source is the confirmed one. What was found, and what is lost, is as of now. */
+export function continuingScreen(
+  { context, findings }: Call,
+  decision: RebuildDecision,
+  journal: RebuildJournal,
+  steps: Screen['steps'],
+): Screen {
+  const { member, stamp, rebuild, restoreRecord } = journal;
+  const { source, dropsLog } = rebuild;
+  const { clusters } = decision;
+  const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? rebuild.revision ?? source.revision;
+  const { reached } = findings;
+  const isBehind = reached !== undefined && revision !== undefined && reached.revision > BigInt(revision);
+  const revisions = { source: BigInt(revision ?? 0), seen: reached?.revision ?? 0n };
+  const since = [
+    ...(dropsLog ? ['the last raft log entries, which no etcd binary could apply'] : []),
+    ...(isBehind ? [`all writes after revision ${revision}: ${reached.where} has revision ${reached.revision}`] : []),
+  ];
   return {
     action: 'rebuild',
     headline: `Continue the recovery on ${member.name} that started at ${stamp}.`,
     facts: [
+      ...(journal.mayHaveServed === true ? [] : foundFacts(decision)),
       ['data', `${sourceText(source, revision)}, as confirmed then`],
-      ['lost', only.length + without.length > 0 ? filterText(rebuild!) : undefined],
+      ['lost', lossText({ rebuild, clusters, flaws: [], revisions, since }, member.dataDir, context.now())],
     ],
     warnings: [],
     steps,
     json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
   };
+}
+
+const QUORUM_TEXT = { yes: 'has a quorum', no: 'has no quorum', unknown: 'MAY HAVE A QUORUM: its running members cannot be read' };
+
+function foundFacts({ clusters: [own, ...more], quorum }: RebuildDecision): [string, Text][] {
+  const introOf = ({ clusterId, members }: OldCluster): string => {
+    if (clusterId === own!.clusterId) return 'the newest backup lists these members';
+    if (members.length === 0) return `cluster ${clusterId} is declared lost. It is superseded too, with all writes that only it has`;
+    return `the newest backup is of cluster ${clusterId}, which is superseded too`;
+  };
+  return [
+    ['found', [`cluster ${own!.clusterId ?? 'of unknown ID'} ${QUORUM_TEXT[quorum]}`, membersText(own!)]],
+    ...more.map((other): [string, Text] => ['', [introOf(other), membersText(other)]]),
+  ];
 }
 
 function controlPlaneJson({
@@ -116,15 +139,30 @@ function isBest({ best }: RankedSources, source: FixedSource): boolean {
   return best?.kind === source.kind && (source.kind !== 'disk' || source.onto === undefined);
 }
 
-function filterText({ only, without }: Pick<Rebuild, 'only' | 'without'>): Text {
-  return [only.length > 0 && `all keys outside ${only.join(', ')}`, without.length > 0 && `all keys under ${without.join(', ')}`];
+interface Loss extends Pick<Proposal, 'rebuild' | 'flaws'>, Partial<Pick<Proposal, 'dropped' | 'preview'>> {
+  /** What a resume knows beyond its source. */
+  readonly since?: readonly string[];
+  readonly clusters: readonly OldCluster[];
+  readonly revisions: Pick<Proposal['revisions'], 'source' | 'seen'>;
 }
 
-function lossText(
-  { rebuild: { source, clusters }, dropped, preview, flaws, revisions, losesV2 }: Proposal,
+function lossText(loss: Loss, dataDir: string, now: Date): Text {
+  const { only, without, losesV2 } = loss.rebuild;
+  const losses = [
+    ...(loss.since ?? []),
+    ...[lostWritesOf(loss, dataDir, now)].flat(),
+    only.length > 0 && `all keys outside ${only.join(', ')}`,
+    without.length > 0 && `all keys under ${without.join(', ')}`,
+    losesV2 === true && V2_LOSS,
+  ].filter(Boolean);
+  return losses.length > 0 ? losses : 'no write';
+}
+
+function lostWritesOf(
+  { rebuild: { source }, clusters, dropped, preview, flaws, revisions }: Loss,
   dataDir: string,
   now: Date,
-): Text {
+): string | (string | false)[] {
   if (source.kind === 'file' && source.identity === undefined) return 'the last writes, which were only in the unreadable raft log';
   if (source.kind === 'file') return `all writes since the file was saved${preview?.compared === undefined ? '' : '; see below'}`;
   if (source.kind !== 'disk') {
@@ -133,15 +171,14 @@ function lossText(
   }
   const others = othersOf(clusters).flatMap(({ name, learner }) => (learner ? [] : [name]));
   const isOlder = source.path !== dataDir || source.revision !== undefined;
-  const losses = [
+  return [
     ...flaws,
     dropped !== undefined &&
       `the last ${dropped.entries === 1 ? 'raft log entry' : `${dropped.entries} raft log entries`}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
     isOlder &&
       `all writes after revision ${revisions.source}${revisions.seen > revisions.source ? `; the cluster has reached ${revisions.seen}` : ', if there were any'}`,
     !isOlder && others.length > 0 && `writes that reached ${others.join(', ')} but not this member, if there were any`,
-  ].filter(Boolean);
-  return losses.length > 0 || losesV2 ? losses : 'no write';
+  ];
 }
 
 function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean {

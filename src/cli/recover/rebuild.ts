@@ -1,67 +1,48 @@
-/** Implements `recover` without `--join` and `--undo`. */
+/** Shows, confirms and runs a rebuild, or the rest of one. */
 import { resolve } from 'node:path';
 import { asError } from '../../errors.ts';
-import { proposeRebuild, refuseSuperseded } from '../../recover/assess.ts';
-import { refuseRunningMembers, saveControlPlane, withControlPlane } from '../../recover/control-plane.ts';
+import { findLaterObstacles } from '../../recover/assess.ts';
+import { saveControlPlane, withControlPlane } from '../../recover/control-plane.ts';
+import { isRunning, othersOf } from '../../recover/decide/members.ts';
+import type { RebuildDecision } from '../../recover/decide/types.ts';
+import { checkHost } from '../../recover/host/local-member.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
-import { type Journal, newJournal } from '../../recover/journal.ts';
+import { newJournal, type RebuildJournal } from '../../recover/journal.ts';
 import { checkEndpoint } from '../../recover/kubeadm/api-server.ts';
-import { stepsAfterRebuild } from '../../recover/next-steps.ts';
-import { type RebuildRequest, rebuildSteps, RECORD_STEP, STORE_STEPS } from '../../recover/rebuild.ts';
-import { readSituation, type Situation } from '../../recover/situation.ts';
-import { remainingOf } from '../../recover/steps.ts';
-import { withdrawnOf } from '../../recover/undo.ts';
+import { cleanUpSteps, stepsAfterRebuild } from '../../recover/next-steps.ts';
+import { type RebuildRequest, rebuildSteps } from '../../recover/rebuild.ts';
 import type { CommandResult } from '../command.ts';
 import { textOption } from '../options.ts';
 import { etcdFor, parseRestoreOptions, searchOptionsOf } from '../restore/options.ts';
-import { ask, type Call, namedSourceOf, perform, refuseUnfinished, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { ask, type Call, namedSourceOf, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
-import { nothingBroken, repair } from './repair.ts';
 
-export async function rebuildOrRepair(call: Call): Promise<CommandResult> {
-  const { context, member, journal } = call;
-  const request = requestOf(call);
-  const isUnfinished = journal?.rebuild?.named === request.named && journal.state === 'running';
-  if (isUnfinished && !journal.done.includes(RECORD_STEP)) return resume(call, journal, request);
-  refuseUnfinished(journal);
-  const situation = await readSituation(member, journal === undefined ? [] : withdrawnOf(journal), context);
-  const { quorum, current } = situation;
-  // Otherwise this is a new disaster of a cluster that was finished by hand.
-  if (isUnfinished && current.clusterId === journal.successor && (quorum !== undefined || current.members.length === 1))
-    return resume(call, journal, request);
-  await refuseSuperseded(situation, request.named !== '');
-  if (request.controlPlane !== undefined) await refuseRunningMembers(situation);
-  // An only member keeps its quorum when its host loses its address.
-  const isStranded = request.controlPlane !== undefined && current.members.length === 1;
-  const repaired = quorum !== undefined && request.named === '' && !isStranded ? await repair(call, situation) : 'alone';
-  if (repaired === 'alone') return propose(call, situation, request);
-  if (repaired !== 'healthy') return repaired;
-  const isOwing = journal?.rebuild !== undefined && journal.state === 'finished' && journal.owesStores === true;
-  if (!isOwing || journal.successor !== current.clusterId || !lacksBackup(call)) return nothingBroken(call, situation);
-  journal.done = journal.done.filter((name) => !STORE_STEPS.includes(name));
-  return resume(call, journal, request);
-}
-
-/** Whether the stores respond now, and the daemon has not caught up for the recovery. */
-function lacksBackup({ context: { inputs }, journal }: Call): boolean {
-  return inputs.catalog?.backups.every(({ manifest }) => manifest.clusterId !== journal?.successor) === true;
-}
-
-async function propose(given: Call, situation: Situation, request: RebuildRequest): Promise<CommandResult> {
-  const proposal = await proposeRebuild(situation, request, given.context);
-  const call = { ...given, member: proposal.planned?.member ?? given.member };
+export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest): Promise<CommandResult> {
+  const { situation, proposal: draft } = given.findings;
+  const { planned, databaseBytes, warnings } = draft!;
+  const call = { ...given, member: planned?.member ?? given.member };
   const { context, member } = call;
-  const screen = rebuildScreen(call, proposal, rebuildSteps(member, proposal.rebuild, request));
-  const { undeclared, rebuild } = proposal;
-  const lost = await ask(call, screen, { what: `recover the cluster on ${member.name}`, undeclared, clusters: rebuild.clusters });
+  const { clusters, running, undeclared } = decision;
+  const obstacles = planned === undefined ? await findLaterObstacles(member, clusters, databaseBytes, context.signal) : [];
+  const proposal = { ...draft!, warnings: [...obstacles, ...warnings] };
+  const survivors = request.elsewhere.flatMap(({ memberId }) => memberId ?? []);
+  const proposed = { ...proposal.rebuild, clusters, running, survivors, hadQuorum: decision.quorum === 'yes' };
+  const screen = rebuildScreen(call, decision, proposal, rebuildSteps(member, proposed, request, []));
+  const lost = await ask(call, screen, { what: `recover the cluster on ${member.name}`, undeclared, clusters });
   if (!Array.isArray(lost)) return lost;
-  const decided = { rebuild: { ...rebuild, lost: lost.map(({ name }) => name) }, earlier: situation.successions };
-  const journal = await newJournal(member, decided, context.now());
-  if (proposal.planned !== undefined) await saveControlPlane(journal, proposal.planned);
+  const journal: RebuildJournal = {
+    ...(await newJournal(member, situation!.successions, context.now())),
+    mode: 'rebuild',
+    rebuild: { ...proposed, lost: lost.map(({ name }) => name) },
+  };
+  if (planned !== undefined) await saveControlPlane(journal, planned);
   return finish(call, journal, screen, request);
 }
 
-function requestOf({ invocation, context, member, needsControlPlane }: Call): RebuildRequest {
+export function requestOf(
+  { invocation, context, member }: Pick<Call, 'invocation' | 'context' | 'member'>,
+  needsControlPlane: boolean,
+): RebuildRequest {
   const controlPlane = {
     newCa: invocation.options['newCa'] === true,
     name: textOption(invocation, 'nodeName')?.trim().toLowerCase(),
@@ -81,32 +62,39 @@ function requestOf({ invocation, context, member, needsControlPlane }: Call): Re
     applier: etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir),
     elsewhere: searchOptionsOf(invocation).elsewhere,
     flags: remoteFlagsOf(invocation),
-    controlPlane: needsControlPlane === true ? controlPlane : undefined,
+    controlPlane: needsControlPlane ? controlPlane : undefined,
   };
 }
 
-async function resume(call: Call, journal: Journal, request: RebuildRequest): Promise<CommandResult> {
-  const rebuild = journal.rebuild!;
-  const screen = continuingScreen(journal, remainingOf(rebuildSteps(journal.member, rebuild, request), journal));
-  // A member that was running at the question may be off by now.
-  const clusters = rebuild.clusters.map(({ clusterId, members }) => ({
-    clusterId,
-    members: members.map((each) => (each.state === 'self' ? each : { ...each, state: 'unknown' as const })),
-  }));
-  const lost = await ask(call, screen, { what: `continue the recovery on ${journal.member.name}`, clusters });
+export async function resume(
+  call: Call,
+  decision: RebuildDecision,
+  journal: RebuildJournal,
+  request: RebuildRequest,
+): Promise<CommandResult> {
+  const { member, rebuild: confirmed } = journal;
+  const { context } = call;
+  const { clusters, running, undeclared, again } = decision;
+  Object.assign(confirmed, { clusters, running });
+  journal.done = journal.done.filter((name) => !again.includes(name));
+  const isChecked = journal.mayHaveServed !== true && confirmed.controlPlane === undefined;
+  const warnings = isChecked ? await checkHost(member, { joins: false, isResumed: true }, context) : [];
+  const screen = { ...continuingScreen(call, decision, journal, rebuildSteps(member, confirmed, request, journal.done)), warnings };
+  const lost = await ask(call, screen, { what: `continue the recovery on ${member.name}`, clusters, undeclared, isResumed: true });
   if (!Array.isArray(lost)) return lost;
-  rebuild.lost = [...new Set([...rebuild.lost, ...lost.map(({ name }) => name)])];
+  const returned = othersOf(clusters).flatMap((other) => (isRunning(other) && journal.mayHaveServed !== true ? [other.name] : []));
+  confirmed.lost = [...new Set([...confirmed.lost, ...lost.map(({ name }) => name)])].filter((name) => !returned.includes(name));
   journal.state = 'running';
   return finish(call, journal, screen, request);
 }
 
-async function finish(call: Call, journal: Journal, screen: Screen, request: RebuildRequest): Promise<CommandResult> {
+async function finish(call: Call, journal: RebuildJournal, screen: Screen, request: RebuildRequest): Promise<CommandResult> {
   const { member } = journal;
   const { signal, progress } = call.context;
   const outcome = await perform(
     { ...call, context: withControlPlane(call.context, journal) },
     journal,
-    rebuildSteps(member, journal.rebuild!, request),
+    rebuildSteps(member, journal.rebuild, request, journal.done),
   );
   progress({ step: 'endpoint', message: "checking the cluster's endpoint" });
   const checked = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
@@ -120,7 +108,9 @@ async function finish(call: Call, journal: Journal, screen: Screen, request: Reb
     { ...outcome, warnings: [...outcome.warnings, ...unchecked] },
     {
       summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-      ...stepsAfterRebuild(journal, { kept, endpoint, flags: request.flags }),
+      ...stepsAfterRebuild(journal, { endpoint, flags: request.flags }),
+      kept,
+      cleanUp: cleanUpSteps(journal, kept),
       isPartial: journal.owesStores === true,
       json: {
         clusterId,

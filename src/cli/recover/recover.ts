@@ -1,4 +1,4 @@
-/** Implements `recover`: finds this host's member and the stores, and chooses between recovery, join and undo. */
+/** Implements `recover`: finds this host's member and the stores, and runs what is decided for them. */
 import { loadIdentities } from '../../archive/age/identity.ts';
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -7,6 +7,8 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, readNewHostMember } from '../../recover/control-plane.ts';
+import { hasStoppedHost, isUnfinished } from '../../recover/decide/progress.ts';
+import type { HostFacts } from '../../recover/decide/types.ts';
 import {
   chooseInstance,
   findConnection,
@@ -16,18 +18,22 @@ import {
   withLocalTls,
 } from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
+import { planRun } from '../../recover/plan.ts';
+import { withHostState } from '../../recover/steps.ts';
+import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { durationOption, flagOf, textOption } from '../options.ts';
+import { durationOption, flagOf, listOption, textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { restore } from '../restore/restore.ts';
 import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import { type Call, namedSourceOf, SOURCE_OPTIONS } from './call.ts';
+import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS } from './call.ts';
 import { join } from './join.ts';
-import { rebuildOrRepair } from './rebuild.ts';
+import { rebuild, requestOf, resume } from './rebuild.ts';
+import { nothingBroken, repair } from './repair.ts';
 import { undo } from './undo.ts';
 
 const DEFAULT_WAIT_MS = 30 * 60_000;
@@ -127,12 +133,53 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     const journal = await readJournal(own);
     const found = instance === undefined ? newHost! : await readLocalMember(instance, { all, connection }, signal);
     // Units that stopped together with etcd are no longer active.
-    const isStopped = journal?.state === 'running' || journal?.state === 'undoing';
-    const member = isStopped && found.dependents.length === 0 ? { ...found, dependents: journal.member.dependents } : found;
-    const call: Call = { invocation, context: recovering, member, journal, needsControlPlane };
-    return options['undo'] === true ? undo(call) : options['join'] === undefined ? rebuildOrRepair(call) : join(call);
+    const member = isUnfinished(journal) && found.dependents.length === 0 ? { ...found, dependents: journal!.member.dependents } : found;
+    const controlPlane = needsControlPlane ? (own === newHost ? 'new' : 'unusable') : undefined;
+    return decideAndRun({ invocation, context: recovering, member, journal }, controlPlane);
   };
   return options['dryRun'] === true ? run() : withHostLock(own, run);
+}
+
+async function decideAndRun(given: Omit<Call, 'findings'>, controlPlane: HostFacts['controlPlane']): Promise<CommandResult> {
+  const { invocation, context, member, journal } = given;
+  const { options } = invocation;
+  const joinHost = textOption(invocation, 'join')?.trim() ?? '';
+  const mode = options['undo'] === true ? 'undo' : joinHost === '' ? 'recover' : 'join';
+  const request = mode === 'recover' ? requestOf(given, controlPlane !== undefined) : undefined;
+  const survivors = request?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
+  const command = { mode, named: namedSourceOf(invocation), joinHost, lost: listOption(invocation, 'lost'), survivors } as const;
+  const planning = planRun({ command, member, journal, controlPlane, rebuild: request, degraded: options['degraded'] === true }, context);
+  const { plan, findings } = await planning.catch(async (error: unknown) => {
+    throw journal !== undefined && hasStoppedHost(journal) ? await withHostState(error, journal, false) : error;
+  });
+  const call: Call = { ...given, findings };
+  if (plan.action === 'undo') return undo(call, plan);
+  if (plan.action === 'join') return join(call, plan, joinHost);
+  if (plan.action === 'repair') return repair(call, plan);
+  if (plan.action !== 'none')
+    return plan.action === 'resume' && journal?.mode === 'rebuild' ? resume(call, plan, journal, request!) : rebuild(call, plan, request!);
+  if (plan.why === 'healthy') return nothingBroken(call);
+  if (plan.why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
+  return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${journal?.successor}`, [
+    `for a new recovery, start \`recover\` on ${joinHost} first, then run this command again`,
+  ]);
+}
+
+/** For `recover`, the latest is the newest backup. A plan would take the newest disk instead, so it gets the backup's ID. */
+function planRestore(invocation: Invocation): Promise<CommandResult> {
+  const plan = (args: readonly string[], latest: unknown): Promise<CommandResult> =>
+    restore({
+      ...invocation,
+      arguments: args,
+      options: { ...invocation.options, latest, plan: true, timeout: undefined, member: undefined },
+    });
+  const named = namedSourceOf(invocation);
+  if (named !== '--latest' && named !== 'latest') return plan(invocation.arguments, named === '' || invocation.options['latest']);
+  const now = invocation.context.now();
+  return withCatalog(invocation, ({ catalog }) => plan([chooseBackup(catalog, { latest: true }, now).backup.id], undefined), {
+    quick: true,
+    signed: true,
+  });
 }
 
 /** Other platforms keep their plans. */
@@ -141,9 +188,7 @@ async function printPlan(invocation: Invocation, reason: string): Promise<Comman
   const message = `\`recover\` works on kubeadm and systemd, and ${reason}`;
   const refusal = refused(message, 'follow `etcd-warden restore --latest --plan`');
   if (options['join'] !== undefined || options['undo'] === true) throw refusal;
-  const source = namedSourceOf(invocation) === '' ? { latest: true } : {};
-  const planOptions = { ...options, ...source, plan: true, timeout: undefined, member: undefined };
-  const { json, text } = await restore({ ...invocation, options: planOptions }).catch((error: unknown) => {
+  const { json, text } = await planRestore(invocation).catch((error: unknown) => {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
     throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? refusal.hint!);
   });

@@ -1,54 +1,46 @@
-/** Implements `recover` without a source, in a cluster that has a quorum. */
+/** Confirms and runs the repair of this host's member, in a cluster that has a quorum. */
+import { errorDetails, WardenError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ReplacePreview } from '../../member/replace/replace.ts';
-import { refuseEmptied } from '../../recover/assess.ts';
+import type { ReplaceTask } from '../../member/replace/replace.ts';
+import type { RepairDecision } from '../../recover/decide/types.ts';
 import { checkHost } from '../../recover/host/local-member.ts';
-import { hasStoppedHost, newJournal, retireJournal } from '../../recover/journal.ts';
-import { openLocalReplace } from '../../recover/repair.ts';
-import type { Situation } from '../../recover/situation.ts';
-import { refused } from '../../restore/errors.ts';
+import { serviceOf } from '../../recover/host/service.ts';
+import { retireJournal } from '../../recover/journal.ts';
+import { describeEtcdState, despiteHangup } from '../../recover/steps.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
 import { printNote } from '../output/terminal.ts';
-import { type Call, healthyResult } from './call.ts';
+import { type Call, healthyResult, ignoreHangup } from './call.ts';
 
-/** @returns `healthy` if this member works; `alone` if it is broken, and no other voter has its data */
-export async function repair(call: Call, situation: Situation): Promise<CommandResult | 'healthy' | 'alone'> {
+export async function repair(call: Call, { startMaySuffice }: RepairDecision): Promise<CommandResult> {
   const { invocation, context, member, journal: last } = call;
-  const { view, access } = situation.quorum!;
-  if (hasStoppedHost(last))
-    throw refused(
-      `the cluster has a quorum, and an unfinished \`recover\` keeps ${member.name} stopped`,
-      'run `etcd-warden recover --undo` to start it again',
-    );
-  refuseEmptied(situation);
-  const own = view.members.find((each) => situation.probe.isSelf(each));
-  const journal = await newJournal(member, { earlier: [] }, context.now());
-  const { request, task } = await openLocalReplace(
-    journal,
-    {
-      endpoints: access.endpoints,
-      // A member that is not listed, or has never started, has no old entry to remove.
-      isListed: own?.started === true,
-      degraded: invocation.options['degraded'] === true,
-      // etcd keeps running on deleted files.
-      healthy: !member.hasData,
-    },
-    context,
-  );
-  const verdict = own === undefined ? undefined : verdictOf(task.preview, { hasData: member.hasData, voters: view.voters });
+  const { request, task } = call.findings.replacement!;
+  let warnings: string[];
   try {
-    const databaseBytes = Math.max(...view.members.map(({ status }) => status?.dbSize ?? 0));
-    const warnings = verdict === undefined ? await checkHost(member, { joins: true, databaseBytes }, context) : [];
-    for (const warning of warnings) printNote(invocation.output, warning, 'warning');
+    const databaseBytes = Math.max(...call.findings.situation!.quorum!.view.members.map(({ status }) => status?.dbSize ?? 0));
+    warnings = await checkHost(member, { joins: true, databaseBytes }, context);
   } catch (error) {
     await task.close();
     throw error;
   }
-  if (verdict !== undefined) return task.close().then(() => verdict);
-  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, task);
+  const { start } = serviceOf(member).commands;
+  if (startMaySuffice)
+    printNote(invocation.output, `this host's data is intact, and etcd is only stopped. Starting it may be enough: \`${start}\``);
+  for (const warning of warnings) printNote(invocation.output, warning, 'warning');
+  const confirmed: ReplaceTask = {
+    ...task,
+    run(events) {
+      ignoreHangup();
+      return despiteHangup(() => task.run(events), context.signal).catch(async (error: unknown) => {
+        // A member that was removed cannot return, so a repair has no undo.
+        const { code, message, hint = 'run the same command again to continue' } = errorDetails(error);
+        throw new WardenError(code, `${message}; ${await describeEtcdState(member)}`, { hint, cause: error });
+      });
+    },
+  };
+  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, confirmed);
   const { outcome, dryRun, cluster } = json as Readonly<Record<string, unknown>>;
   // Its member is gone, so it cannot be undone any more.
   if (outcome === 'done' && last !== undefined) await retireJournal(last);
@@ -56,16 +48,8 @@ export async function repair(call: Call, situation: Situation): Promise<CommandR
   return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, replacement: json } };
 }
 
-function verdictOf(
-  { memberId, symptoms, underWay }: ReplacePreview,
-  { hasData, voters }: { readonly hasData: boolean; readonly voters: number },
-): 'healthy' | 'alone' | undefined {
-  if (memberId === undefined || underWay) return undefined;
-  if (symptoms.length === 0 && hasData) return 'healthy';
-  return voters === 1 && !symptoms.some(({ code }) => code === 'down') ? 'alone' : undefined;
-}
-
-export function nothingBroken(call: Call, { quorum, probe }: Situation): CommandResult {
+export function nothingBroken(call: Call): CommandResult {
+  const { quorum, probe } = call.findings.situation!;
   const { members, clusterId, alarms } = quorum!.view;
   const broken = members.filter((each) => !probe.isSelf(each) && (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
   return healthyResult(call, `nothing is broken on this host: ${call.member.name} works, and cluster ${hex(clusterId)} has a quorum`, [

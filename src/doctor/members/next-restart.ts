@@ -3,21 +3,18 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { configFileOf, valueOf } from '../../platform/settings.ts';
+import { configFileOf, isSet } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
 import type { Condition, MembersObservation } from './types.ts';
-
-/** What Go's flags and YAML 1.1 take for true. */
-const TRUE = /^(?:1|t|true|y|yes|on)$/i;
 
 export function restartHazards({ members }: Pick<LocalMembers, 'members'>): Finding[] {
   return members.flatMap(({ name, instance }): Finding[] => {
     const { conflict, next, effective, platform } = instance;
     // RKE2 and k3s rewrite etcd's settings at each start, and `--cluster-reset` leaves the flag there until then.
     const isRegenerated = PLATFORM_TABLE[platform].rancher !== undefined;
-    const isForced = !isRegenerated && TRUE.test(valueOf(next?.complete === true ? next : effective, 'force-new-cluster') ?? '');
+    const isForced = !isRegenerated && isSet(next?.complete === true ? next : effective, 'force-new-cluster');
     return [...(isForced ? [forcedFinding(name, instance)] : []), ...(conflict === undefined ? [] : [movedFinding(name, conflict)])];
   });
 }

@@ -1,7 +1,7 @@
 // @programs etcd
 /** All members are killed under load, and one disk is lost. The data on the newest surviving disk must be recovered. */
 import { readdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
@@ -39,6 +39,14 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
   const plan = await planFor(cluster, shell);
   expect(plan.newest.why).toMatch(/^the disk of m\d .* the backup /);
   expect(plan.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
+  // For `recover`, --latest means the newest backup, also where it only prints the plan.
+  const where = `--platform plain --from ${shell.store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${dirname(lost.dataDir)}/{member}'`;
+  const stepsFor = async (source: string): Promise<string[]> =>
+    JSON.parse(await shell.paste(`etcd-warden recover ${source} --json ${where} || true`)).restorePlan.steps.map(
+      ({ name }: { name: string }) => name,
+    );
+  expect(await stepsFor('')).toContain('save');
+  expect(await stepsFor('--latest')).not.toContain('save');
   await shell.paste(plan.steps.find(({ name }) => name === 'save')!.commands.join('\n'));
   expect(survivors.map(({ dataDir }) => readFileStats(dataDir))).toEqual(before);
 

@@ -20,7 +20,11 @@ export const definition: CommandDefinition = {
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   options: [
-    ['--lost <names>', 'declare that these members are off and stay off; required if they could form a quorum', 'repeatable'],
+    [
+      '--lost <names>',
+      'declare that these members are off and stay off; required if they could form a quorum. A cluster ID declares another recovery lost',
+      'repeatable',
+    ],
     ['--join <host>', "stop this host's old member, and join the cluster that is recovered on that host"],
     ['--undo', 'take back the last recovery or join on this host; the new data is kept too'],
     ['--degraded', 'repair this member although another is broken too, as long as a majority remains'],

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { findUndeclared, hasNewerLog, mustBeDeclared, resolveLost } from './rules.ts';
+import { findUndeclared, mustBeDeclared, resolveLost } from './members.ts';
+import { hasNewerLog } from './newer-data.ts';
 import type { OldCluster, OldMember } from './types.ts';
 
 function clusterOf(...states: (OldMember['state'] | 'learner')[]): OldCluster {
@@ -31,7 +32,7 @@ describe('the members that have to be declared off', () => {
     expect(names(mustBeDeclared([cluster]))).toBe(expected);
   });
 
-  test('exclude a member that --join has stopped, unless its host has fallen silent', () => {
+  test('exclude a member that --join has stopped, unless its host has become unreachable', () => {
     expect(names(mustBeDeclared([clusterOf('self', 'stopped', 'unknown')], ['a2']))).toBe('');
     expect(names(mustBeDeclared([clusterOf('self', 'unknown', 'unknown')], ['a2']))).toBe('n2,n3');
   });

@@ -1,0 +1,49 @@
+/** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
+import { command } from '../../util/quote.ts';
+import { isRunning } from './members.ts';
+import { Refusal } from './refusal.ts';
+import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
+
+const EMPTIED = 'may have started without their data';
+
+/** For a cluster with a quorum, which is no proof that all is well. */
+export function findEmptiedQuorum({ clusters: [current], own, reported, stored }: SituationFacts, host: HostFacts): Refusal | undefined {
+  if (own !== undefined && own.revision > reported)
+    return keepOwnData(
+      `the cluster has a quorum, but only at revision ${reported}, and ${host.dataDir} is at revision ${own.revision}`,
+      host,
+    );
+  if (stored === undefined || stored.isRestored) return undefined;
+  const difference = stored.clusterId === current!.clusterId ? `is at revision ${stored.revision}` : `is of cluster ${stored.clusterId}`;
+  const running = stored.members.find(isRunning);
+  return new Refusal(
+    'other-history',
+    `cluster ${current!.clusterId} has a quorum at revision ${reported}, but the newest backup, ${stored.backupId}, ${difference}: the members ${EMPTIED}`,
+    running === undefined || stored.clusterId === current!.clusterId
+      ? 'to go back to that backup, add --latest. If the running cluster is right, run `etcd-warden accept-cluster`'
+      : `${running.name} is still running: if it has the right data, add ${command('--endpoints', running.clientUrls.join(','))}`,
+  );
+}
+
+/** A member whose data contradicts the backups is the odd one, so the others may replace it. */
+export function findOtherHistory({ own }: SituationFacts, { differs }: GatheredFacts['history'], host: HostFacts): Refusal | undefined {
+  if (differs === undefined || own?.differsFromBackup !== undefined) return undefined;
+  return keepOwnData(`${differs.member} has a different history than ${host.dataDir} (${differs.reason})`, host);
+}
+
+export function findContradictedBackup({ own }: SituationFacts, { dataDir }: HostFacts): Refusal | undefined {
+  if (own?.differsFromBackup === undefined) return undefined;
+  return new Refusal(
+    'other-history',
+    `${dataDir} has a different history than the newest backup (${own.differsFromBackup}): the members ${EMPTIED}`,
+    `to go back to that backup, add --latest; \`recover\` on a host that kept its data may find newer writes. If this host's data is right, run \`etcd-warden accept-cluster\`, or without a quorum add ${command('--from-data-dir', dataDir)}`,
+  );
+}
+
+function keepOwnData(found: string, { name, dataDir }: HostFacts): Refusal {
+  return new Refusal(
+    'other-history',
+    `${found}: the other members ${EMPTIED}`,
+    `to recover from this host's data, add ${command('--from-data-dir', dataDir)}. If they are right, use \`${command('etcd-warden', 'member', 'replace', name)}\``,
+  );
+}

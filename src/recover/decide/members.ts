@@ -1,0 +1,125 @@
+/** The rules about single members: which of them could form a quorum, and which the operator has declared off. */
+import { usageError, type WardenError } from '../../errors.ts';
+import { refused } from '../../restore/errors.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
+import { memberLocation } from '../../step.ts';
+import { command } from '../../util/quote.ts';
+import { closest } from '../../util/suggestions.ts';
+import type { Observation, OldCluster, OldMember, Read } from './types.ts';
+
+export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
+  return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
+}
+
+export function isRunning({ state }: OldMember): boolean {
+  return state === 'responds' || state === 'listens';
+}
+
+export function isUnreachable({ state }: OldMember): boolean {
+  return state === 'stopped' || state === 'unknown';
+}
+
+export function locationOf({ name, peerUrls }: Pick<OldMember, 'name' | 'peerUrls'>): string {
+  return memberLocation(name, hostOf(peerUrls[0] ?? ''));
+}
+
+/** Returns the members of all clusters apart from this host's. Of several at one address, the first counts. */
+export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
+  const others = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
+  return others.filter((member) => others.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === member);
+}
+
+export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: Extract<Read, { outcome: 'unknown' }> };
+
+/**
+ * Only a linearizable read proves a quorum: a member remembers its leader for a while, and a learner forever. Voters
+ * that run but cannot be read may have one, together with the voters that cannot be reached.
+ * @param lost the values of `--lost`
+ */
+export function quorumOf({ clusters: [cluster], reads }: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
+  if (reads.some(({ outcome }) => outcome === 'ok')) return { state: 'yes' };
+  const voters = cluster!.members.filter(({ learner }) => !learner);
+  const unread = voters.flatMap(({ name, state }) => {
+    const read = reads.find(({ member }) => member === name);
+    if (read !== undefined) return read.outcome === 'unknown' ? [read] : [];
+    return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status' }] : [];
+  });
+  const hidden = voters.filter((voter) => voter.state === 'unknown' && !isDeclared(voter, lost));
+  if (unread.length === 0 || unread.length + hidden.length < majorityOf(voters)) return { state: 'no' };
+  return { state: 'unknown', read: unread.find((read) => reads.includes(read)) ?? unread[0]! };
+}
+
+/**
+ * Returns the voters that have to be declared off: all that are unreachable, if they could form a quorum. A refused
+ * connection is no evidence either, because a member that crashes is restarted.
+ * @param stopped the IDs or names of the members that `recover --join` has stopped
+ */
+export function mustBeDeclared(clusters: readonly OldCluster[], stopped: readonly string[] = []): OldMember[] {
+  const isHeld = ({ id, name }: OldMember): boolean => stopped.includes(id) || stopped.includes(name);
+  const atRisk = clusters.map(({ clusterId, members }) => {
+    const unreachable = members.filter(
+      (member) => !member.learner && (member.state === 'unknown' || (member.state === 'stopped' && !isHeld(member))),
+    );
+    return { clusterId, members: unreachable.length >= majorityOf(members) ? unreachable : [] };
+  });
+  return othersOf(atRisk);
+}
+
+/** Whether `--lost` names this cluster ID or host. */
+export function isNamedIn(lost: readonly string[], word: string): boolean {
+  return lost.flatMap(wordsOf).some((each) => each.toLowerCase() === word.toLowerCase());
+}
+
+export function isDeclared(member: OldMember, lost: readonly string[]): boolean {
+  return lost.includes(member.name) || spellingsOf(member).some((word) => isNamedIn(lost, word));
+}
+
+function wordsOf(text: string): string[] {
+  return text.split(/[\s,;，、]+/).filter(Boolean);
+}
+
+function spellingsOf({ name, id, peerUrls }: OldMember): string[] {
+  return [name, id, ...peerUrls.map(hostOf)].map((each) => each.toLowerCase());
+}
+
+/**
+ * Accepts names in any letter case, member IDs and hosts, separated by commas, semicolons or spaces. The ID of one of
+ * the clusters names no member.
+ * @param skipsRunning leaves out the members that are running, instead of refusing
+ * @throws WardenError `usage` for an unknown name, `refused` for a member that is running
+ */
+export function resolveLost(given: readonly string[], clusters: readonly OldCluster[], skipsRunning = false): OldMember[] {
+  const members = clusters.flatMap((cluster) => cluster.members);
+  const words = given.flatMap((text) => (members.some(({ name }) => name === text) ? text : wordsOf(text)));
+  return words.flatMap((word) => {
+    if (clusters.some(({ clusterId }) => clusterId === word.toLowerCase())) return [];
+    const exact = members.filter(({ name }) => name === word);
+    const meant = exact.length > 0 ? exact : members.filter((member) => spellingsOf(member).includes(word.toLowerCase()));
+    const names = [...new Set(members.map(({ name }) => name))];
+    if (meant.length === 0) {
+      const near = closest(word, names);
+      throw usageError(
+        `the cluster has no member ${JSON.stringify(word)}`,
+        near === undefined ? `its members are ${names.join(', ')}` : `did you mean ${near}?`,
+      );
+    }
+    const others = meant.filter(({ state }) => state !== 'self');
+    if (others.length === 0) throw usageError(`${word} is the member of this host`, 'name only the members on other hosts that are off');
+    if (skipsRunning) return others.filter((other) => !isRunning(other));
+    const running = others.find(isRunning);
+    if (running !== undefined)
+      throw refused(`${running.name} is declared lost, but it is running`, 'leave it out: `recover` prints the command that stops it');
+    return others;
+  });
+}
+
+/** @returns the refusal, if a member that has to be declared off is not */
+export function findUndeclared(needed: readonly OldMember[], declared: readonly OldMember[]): WardenError | undefined {
+  const missing = needed.filter(({ peerUrls }) => !declared.some((each) => each.peerUrls.some((url) => peerUrls.includes(url))));
+  if (missing.length === 0) return undefined;
+  const names = needed.map(({ name }) => name);
+  return refused(
+    `${names.join(', ')} cannot be reached, but could have a quorum without this host${missing.length < needed.length ? `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost` : ''}`,
+    `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}${needed.some(({ state }) => state === 'stopped') ? '. For a member that `recover --join` has stopped, add its --survivor value instead' : ''}`,
+  );
+}

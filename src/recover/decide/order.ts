@@ -1,0 +1,82 @@
+/** The order of the steps. JSON and the journal contain their names. */
+import { hasChangedHost, RECORD_STEP, WAITING_STEP } from './progress.ts';
+import { othersOf } from './members.ts';
+import type { ConfirmedRebuild, PastRun } from './types.ts';
+
+export interface HostShape {
+  readonly hasData: boolean;
+  readonly pods: readonly string[];
+  readonly dependents: readonly string[];
+}
+
+type Stop = 'stop-clients' | 'stop-etcd';
+export type HostStepName = Stop | 'start-clients' | 'restart-kubelet';
+export type RebuildStepName =
+  | HostStepName
+  | ('stop-others' | 'control-plane' | 'restore' | 'configure' | 'check' | 'start-etcd' | 'record' | 'register-node')
+  | ('publish' | 'backup');
+export type JoinStepName = HostStepName | 'wait' | 'join';
+export type UndoStepName = `undo-${Stop | 'leave' | 'restore' | 'withdraw' | 'start-etcd' | 'start-clients'}`;
+
+export const STORE_STEPS = ['publish', 'backup'] as const;
+
+export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<ConfirmedRebuild, 'lost'>): RebuildStepName[] {
+  const stops = controlPlane?.isNewHost !== true;
+  return [
+    ...only(othersOf(clusters).length > 0, WAITING_STEP),
+    ...only(stops && host.pods.length > 0, 'stop-clients'),
+    ...only(stops, 'stop-etcd'),
+    ...only(controlPlane !== undefined, 'control-plane'),
+    'restore',
+    'configure',
+    'check',
+    'start-etcd',
+    ...only(hasClients(host), 'start-clients'),
+    RECORD_STEP,
+    ...only(host.pods.includes('kube-apiserver'), 'restart-kubelet'),
+    ...only(controlPlane !== undefined, 'register-node'),
+    ...STORE_STEPS,
+  ];
+}
+
+export function joinOrder(host: HostShape): JoinStepName[] {
+  return [
+    ...only(host.pods.length > 0, 'stop-clients'),
+    'stop-etcd',
+    'wait',
+    'join',
+    ...only(hasClients(host), 'start-clients'),
+    ...only(host.pods.includes('kube-apiserver'), 'restart-kubelet'),
+  ];
+}
+
+/** Returns the steps of an undo up to the start of the old member. */
+export function takeBackOrder(host: HostShape, run: PastRun): UndoStepName[] {
+  const isAnnounced = run.mode === 'rebuild' && (run.claimSerial !== undefined || run.mayHaveServed === true);
+  return [
+    ...only(host.pods.length > 0, 'undo-stop-clients'),
+    ...only(run.mode === 'join' && run.successor !== undefined, 'undo-leave'),
+    'undo-stop-etcd',
+    'undo-restore',
+    // The daemons must not take the old cluster for a superseded one when it starts.
+    ...only(isAnnounced, 'undo-withdraw'),
+  ];
+}
+
+export function undoOrder(host: HostShape, run: PastRun): UndoStepName[] {
+  if (!hasChangedHost(run)) return [];
+  const starts = run.mode === 'join' || run.rebuild.controlPlane?.isNewHost !== true;
+  return [
+    ...takeBackOrder(host, run),
+    ...only(starts, 'undo-start-etcd'),
+    ...only(starts && host.hasData && hasClients(host), 'undo-start-clients'),
+  ];
+}
+
+function hasClients({ pods, dependents }: HostShape): boolean {
+  return pods.length + dependents.length > 0;
+}
+
+function only<const Name>(isNeeded: boolean, name: Name): Name[] {
+  return isNeeded ? [name] : [];
+}

@@ -1,0 +1,47 @@
+/** What a journal says about the state of its host. */
+import { command } from '../../util/quote.ts';
+import { Refusal } from './refusal.ts';
+import type { PastRun } from './types.ts';
+
+/** After this step, the new cluster has taken the place of the old one. */
+export const RECORD_STEP = 'record';
+/** The only step that changes nothing on this host. */
+export const WAITING_STEP = 'stop-others';
+
+export function isUnfinished(run: PastRun | undefined): boolean {
+  return run?.state === 'running' || run?.state === 'undoing';
+}
+
+export function hasChangedHost({ wasStopped, done }: PastRun): boolean {
+  return wasStopped === true || done.some((name) => name !== WAITING_STEP);
+}
+
+/** Returns the run unless it has changed nothing. Such a run binds no later one. */
+export function bindingRunOf<Run extends PastRun>(run: Run | undefined): Run | undefined {
+  return run?.state === 'running' && !hasChangedHost(run) ? undefined : run;
+}
+
+/** Whether an unfinished run keeps etcd or its clients stopped. */
+export function hasStoppedHost(run: PastRun | undefined): boolean {
+  if (run === undefined || !isUnfinished(run)) return false;
+  if (run.state === 'undoing') return true;
+  return hasChangedHost(run) && !run.done.includes('start-clients') && !run.done.includes(RECORD_STEP);
+}
+
+/** Whether an unfinished run has begun to replace the data, and neither the new nor the old member is complete. */
+export function isHalfway(run: PastRun): boolean {
+  if (!isUnfinished(run)) return false;
+  if (run.state === 'undoing') return !run.done.includes('undo-restore');
+  return run.successor !== undefined && !run.done.includes(run.mode === 'join' ? 'join' : RECORD_STEP);
+}
+
+export function unfinishedRefusal(run: PastRun, found = 'a different recovery on this host has not finished'): Refusal {
+  if (run.state === 'undoing')
+    return new Refusal('unfinished', 'an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
+  // The named source is quoted already.
+  const same =
+    run.mode === 'join'
+      ? command('etcd-warden', 'recover', '--join', run.joining.host)
+      : [command('etcd-warden', 'recover'), run.rebuild.named].join(' ').trim();
+  return new Refusal('unfinished', found, `continue it with \`${same}\`, or run \`etcd-warden recover --undo\``);
+}

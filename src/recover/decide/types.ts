@@ -1,0 +1,249 @@
+/** The facts from which `recover` decides. They are plain data, and IDs are in hex. */
+import type { WardenError } from '../../errors.ts';
+import type { Claim } from '../../format/claim.ts';
+import type { Succession } from '../../format/succession.ts';
+
+export interface OldMember {
+  readonly id: string;
+  /** The ID, if the member has never started. */
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  /** The addresses at which this host can query it. */
+  readonly clientUrls: readonly string[];
+  readonly learner: boolean;
+  /**
+   * `self`: the member of this host. `responds`: it reports its status. `listens`: only its peer port accepts
+   * connections. `stopped`: its host refuses connections. `unknown`: its host does not respond. `replaced`: a member of
+   * another cluster runs at its address.
+   */
+  readonly state: 'self' | 'responds' | 'listens' | 'stopped' | 'unknown' | 'replaced';
+}
+
+/** A cluster that the recovery supersedes. */
+export interface OldCluster {
+  /** Undefined if the only evidence of the cluster is a snapshot file. */
+  readonly clusterId: string | undefined;
+  readonly members: readonly OldMember[];
+}
+
+/** A linearizable read through one voter. `unknown`: it failed for a reason that says nothing about the quorum. */
+export type Read =
+  | { readonly member: string; readonly outcome: 'ok' | 'no-quorum' }
+  | { readonly member: string; readonly outcome: 'unknown'; readonly reason: string; readonly hint?: string | undefined };
+
+export interface RunningCluster {
+  readonly clusterId: string;
+  /** The client URL at which it responds. */
+  readonly endpoint: string;
+  /** False if its succession records cannot be read, for example without a password. */
+  readonly isIdentified: boolean;
+}
+
+/** What runs at the members' addresses, and what the stores know, at one time. */
+export interface Observation {
+  /** The cluster of this host comes first. */
+  readonly clusters: readonly OldCluster[];
+  /** Through the voters of the first cluster. */
+  readonly reads: readonly Read[];
+  readonly running: readonly RunningCluster[];
+  /** Merged, from the stores and from all clusters that respond. */
+  readonly successions: readonly Succession[];
+  /** The claims that stand. `isLive`: the claiming process has responded, not only a store. */
+  readonly claims: readonly (Claim & { readonly isLive: boolean })[];
+}
+
+/** The cluster of the newest backup, if the cluster of this host does not explain that backup. */
+export interface StoredCluster extends OldCluster {
+  readonly backupId: string;
+  readonly revision: bigint;
+  /** The cluster of this host was restored from these stores, in place of that cluster or as a clone beside it. */
+  readonly isRestored: boolean;
+}
+
+export interface DiskFacts {
+  readonly revision: bigint;
+  /** The database and the raft log are readable, and fit together. */
+  readonly isIntact: boolean;
+  /** Why it does not have the history of the newest backup, which has the same cluster ID. */
+  readonly differsFromBackup: string | undefined;
+}
+
+/** The observation of the cluster that this host's data and settings belong to. */
+export interface SituationFacts extends Observation {
+  readonly stored: StoredCluster | undefined;
+  /** Undefined if this host has no readable database of that cluster. */
+  readonly own: DiskFacts | undefined;
+  /** The highest revision that a responding member reports. */
+  readonly reported: bigint;
+  /** The local member serves data that only its open files hold. */
+  readonly runsOnDeletedFiles: boolean;
+  readonly hasAlarm: boolean;
+}
+
+export interface ConfirmedRebuild {
+  /** The source as the operator named it. Empty if the recovery chose it. */
+  readonly named: string;
+  readonly hadQuorum: boolean;
+  /** The cluster of this host comes first. */
+  clusters: readonly OldCluster[];
+  /** The names of the members that the operator declared off. */
+  lost: readonly string[];
+  /** The names of the members that have to be stopped first. */
+  running: readonly string[];
+  /** The IDs of the members that `--join` had stopped before. */
+  readonly survivors?: readonly string[];
+  readonly controlPlane?: { readonly isNewHost: boolean } | undefined;
+}
+
+export interface Joining {
+  /** As the operator gave it. */
+  readonly host: string;
+  /** The client URL of the recovered member. */
+  readonly endpoint: string;
+}
+
+export interface RunProgress {
+  /** The finished steps, including those of an undo. */
+  done: string[];
+  state: 'running' | 'finished' | 'undoing' | 'undone';
+  /** This run or an unfinished one before it has begun to stop the member or its clients. */
+  wasStopped?: boolean;
+  /** The ID of the new cluster. It is set before any data is moved. */
+  successor?: string;
+  /** The stores have yet to receive the succession and a backup, or the withdrawal. */
+  owesStores?: boolean;
+}
+
+export interface PastRebuild extends RunProgress {
+  readonly mode: 'rebuild';
+  readonly rebuild: ConfirmedRebuild;
+  /** The serial of the last claim or withdrawal that was sent to the stores. */
+  claimSerial?: number;
+  /** Set before the new member starts at its real address. Clients may have written to it since. */
+  mayHaveServed?: boolean;
+}
+
+export interface PastJoin extends RunProgress {
+  readonly mode: 'join';
+  readonly joining: Joining;
+}
+
+/** What the journal of this host says. */
+export type PastRun = PastRebuild | PastJoin;
+
+export interface Command {
+  readonly mode: 'recover' | 'join' | 'undo';
+  /** The source as the operator named it, or empty. */
+  readonly named: string;
+  /** The value of `--join`, or empty. */
+  readonly joinHost: string;
+  /** The values of `--lost`. */
+  readonly lost: readonly string[];
+  /** The IDs of the members that `--survivor` shows to be stopped by `--join`. */
+  readonly survivors: readonly string[];
+}
+
+export interface HostFacts {
+  readonly name: string;
+  readonly dataDir: string;
+  readonly hasData: boolean;
+  /** Of the data that is in the directory now. */
+  readonly clusterId: string | undefined;
+  /** etcd is supposed to run, even if it crashes. */
+  readonly isStarted: boolean;
+  readonly forcesNewCluster: boolean;
+  /** `new`: a kubeadm host without an etcd manifest. `unusable`: its control plane cannot start as it is. */
+  readonly controlPlane: 'new' | 'unusable' | undefined;
+  /** The journal's run has moved data aside that is gone by now. */
+  readonly hasLostOldData: boolean;
+  readonly hasStores: boolean;
+  /** The cluster IDs of the backups. Undefined if no store could be listed. */
+  readonly backedUp: readonly string[] | undefined;
+}
+
+/** What runs at the address after `--join`. */
+export type Target =
+  | { readonly kind: 'unreachable'; readonly reason: string }
+  | { readonly kind: 'same'; readonly clusterId: string }
+  | { readonly kind: 'unrelated'; readonly clusterId: string; readonly predecessor: string | undefined }
+  | { readonly kind: 'successor'; readonly succession: Succession }
+  | { readonly kind: 'barred'; readonly refusal: WardenError };
+
+/** These facts cost time or load, so the decision requests each one when it needs it. */
+export interface GatheredFacts {
+  readonly situation: SituationFacts;
+  /** The clusters that an unfinished rebuild supersedes. */
+  readonly superseded: Observation;
+  /** The cluster that the journal's run has built or joined. */
+  readonly successor: Observation;
+  /** A running member of this cluster ID whose history differs from that of this host's data. */
+  readonly history: { readonly differs: { readonly member: string; readonly reason: string } | undefined };
+  /** What `member replace` finds wrong with this host's member. `replacing`: it is not listed, or its replacement has begun. */
+  readonly health: 'healthy' | 'broken' | 'down' | 'replacing';
+  /** A cluster that this host cannot reach, and from which a store has just received data. */
+  readonly writes: { readonly writing: { readonly clusterId: string; readonly evidence: string } | undefined };
+  /** The members that the chosen data lists, as they are now, and its cluster ID. */
+  readonly source: { readonly clusterId: string | undefined; readonly members: readonly OldMember[] };
+  readonly target: {
+    readonly endpoint: string;
+    readonly found: Target;
+    /** A `recover` waits for the members of the cluster at that endpoint. */
+    readonly isAnnounced: boolean;
+    /** False while the other host is still given time. */
+    readonly isFinal: boolean;
+  };
+}
+
+export interface Facts extends Partial<GatheredFacts> {
+  readonly command: Command;
+  readonly host: HostFacts;
+  readonly journal: PastRun | undefined;
+}
+
+export interface Gather {
+  readonly action: 'gather';
+  readonly fact: keyof GatheredFacts;
+}
+
+export interface RebuildDecision {
+  readonly action: 'rebuild' | 'resume';
+  readonly clusters: readonly OldCluster[];
+  readonly quorum: 'yes' | 'no' | 'unknown';
+  /** The members that have to stop, or that were asked to and did. */
+  readonly running: readonly string[];
+  /** The members that the operator has to declare off. */
+  readonly undeclared: readonly OldMember[];
+  /** The data is intact, and etcd is only stopped. */
+  readonly startMaySuffice: boolean;
+  /** The finished steps that run again. */
+  readonly again: readonly string[];
+}
+
+export interface JoinDecision {
+  readonly action: 'join';
+  readonly endpoint: string;
+  /** `take-back`: an unfinished rebuild on this host is taken back first. */
+  readonly start: 'new' | 'resume' | 'take-back';
+  /** Undefined if the new cluster does not run yet. */
+  readonly succession: Succession | undefined;
+  readonly endsQuorum: boolean;
+}
+
+export interface UndoDecision {
+  readonly action: 'undo';
+  /** The new cluster, if this host's member may still be a part of it. */
+  readonly cluster: OldCluster | undefined;
+  readonly undeclared: readonly OldMember[];
+  readonly endsQuorum: boolean;
+  readonly again: readonly string[];
+}
+
+export interface RepairDecision {
+  readonly action: 'repair';
+  readonly startMaySuffice: boolean;
+}
+
+export interface NothingToDo {
+  readonly action: 'none';
+  readonly why: 'healthy' | 'joined' | 'undone';
+}

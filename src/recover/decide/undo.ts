@@ -1,0 +1,61 @@
+/** Decides `recover --undo`. */
+import { supersededBy } from '../../format/succession.ts';
+import { command as commandOf } from '../../util/quote.ts';
+import { isDeclared, isRunning, isUnreachable, locationOf, majorityOf, mustBeDeclared, quorumOf } from './members.ts';
+import { Refusal } from './refusal.ts';
+import type { Facts, Gather, NothingToDo, Observation, PastRebuild, UndoDecision } from './types.ts';
+
+const GO_BACK = 'go back with a backup instead: `etcd-warden list`';
+const UNDO: UndoDecision = { action: 'undo', cluster: undefined, undeclared: [], endsQuorum: false, again: [] };
+
+export function decideUndo({ command, host, journal: run, successor }: Facts): Gather | Refusal | UndoDecision | NothingToDo {
+  if (run === undefined)
+    return new Refusal('nothing-to-undo', `no recovery of ${host.name} is recorded on this host`, 'run --undo where `recover` ran');
+  if (run.state === 'undone')
+    return run.owesStores === true && host.hasStores ? { ...UNDO, again: ['undo-withdraw'] } : { action: 'none', why: 'undone' };
+  if (run.done.includes('undo-stop-etcd')) return UNDO;
+  const isMoved = run.done.includes(run.mode === 'join' ? 'join' : 'restore');
+  if (isMoved && host.clusterId !== undefined && host.clusterId !== run.successor)
+    return new Refusal('nothing-to-undo', `${host.dataDir} holds cluster ${host.clusterId} by now, not cluster ${run.successor}`, GO_BACK);
+  if (isMoved && host.hasLostOldData)
+    return new Refusal('nothing-to-undo', `the old data of ${host.name} is no longer next to ${host.dataDir}`, GO_BACK);
+  const mayBeInUse = run.mode === 'join' ? run.successor !== undefined : run.mayHaveServed === true;
+  if (!mayBeInUse) return UNDO;
+  if (successor === undefined) return { action: 'gather', fact: 'successor' };
+  return run.mode === 'join' ? decideLeave(successor, command.lost) : decideEnd(successor, run);
+}
+
+/** The host of the recovery comes last, and ends the new cluster. */
+function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Refusal | UndoDecision {
+  const later = supersededBy(successions, run.successor!);
+  if (later !== undefined && run.rebuild.clusters.every(({ clusterId }) => clusterId !== later))
+    return new Refusal(
+      'successor-in-use',
+      `cluster ${later} has superseded the cluster of this recovery since`,
+      `undo that recovery first, or run \`${commandOf('etcd-warden', 'recover', '--join', successions.findLast((each) => each.successor === later)?.host ?? 'HOST')}\``,
+    );
+  const running = clusters[0]!.members.filter(isRunning);
+  if (running.length === 0) return { ...UNDO, cluster: clusters[0], undeclared: mustBeDeclared(clusters) };
+  return new Refusal(
+    'successor-in-use',
+    `the new cluster has ${running.length === 1 ? 'another running member' : 'other running members'}: ${running.map(({ name }) => name).join(', ')}`,
+    `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`member remove\` or \`kubeadm reset\``,
+  );
+}
+
+/** A host that joined is removed first, so the others need the majority of a smaller cluster. */
+function decideLeave(observed: Observation, lost: readonly string[]): Refusal | UndoDecision {
+  const [cluster] = observed.clusters;
+  const isVoter = cluster!.members.some(({ state, learner }) => state === 'self' && !learner);
+  const staying = cluster!.members.filter(({ state, learner }) => state !== 'self' && !learner);
+  const mayHaveQuorum = quorumOf(observed, []).state !== 'no';
+  const endsQuorum = isVoter && mayHaveQuorum && staying.filter(isRunning).length < majorityOf(staying);
+  const off = staying.filter(isUnreachable);
+  if (!endsQuorum || off.every((member) => isDeclared(member, lost))) return { ...UNDO, cluster, endsQuorum };
+  const names = off.map(({ name }) => name);
+  return new Refusal(
+    'ends-quorum',
+    `cluster ${cluster!.clusterId} would lose its quorum without this host, because ${names.join(', ')} cannot be reached`,
+    `start ${names.join(', ')} first. To end that cluster anyway, add ${commandOf('--lost', names.join(','))}`,
+  );
+}

@@ -1,0 +1,126 @@
+/**
+ * Compares the history in this host's database with that of a backup, or of a running member. IDs and revisions cannot
+ * show that: members that start on empty directories get the old IDs, and reuse the revision numbers.
+ */
+import { openFile } from '../archive/file-access.ts';
+import { type Bucket, openBolt } from '../boltdb/bolt.ts';
+import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
+import { type Catalog, isImported } from '../catalog/types.ts';
+import { withMember } from '../etcd/client/member-client.ts';
+import { identityKey } from '../etcd/kv/own-keys.ts';
+import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
+import { displayKey } from '../inspect/display/text.ts';
+import { type Head, readHead } from '../mvcc/head.ts';
+import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
+import { isRevision, isTombstone } from '../mvcc/revision.ts';
+import { isEligible } from '../restore/choose-backup.ts';
+import type { DataDirectory } from '../restore/from-data/inspect.ts';
+
+const SAMPLED_KEYS = 1_000n;
+const ZERO = Buffer.from([0]);
+
+type Comparison = (records: Bucket, head: Head) => Promise<string | undefined>;
+
+/** @returns why they differ; undefined if they do not, or cannot be compared */
+export function compareWithBackup(
+  disk: DataDirectory,
+  catalog: Catalog | undefined,
+  clusterId: string | undefined,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const backup = catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
+  if (backup === undefined || backup.manifest.clusterId !== clusterId) return Promise.resolve(undefined);
+  const { id, manifest } = backup;
+  return compareTwice(disk, signal, async (records, head) => {
+    const result = await compareFingerprints(manifest.history?.records ?? [], records, head, { salt: saltOf(manifest), signal });
+    return result.kind === 'other' ? `${result.reason} as in backup ${id}` : undefined;
+  });
+}
+
+/** The reads are serializable, so they work without a quorum. @returns as {@link compareWithBackup} */
+export function compareWithMember(
+  disk: DataDirectory,
+  status: MemberStatus,
+  { access, keyPrefix }: { readonly access: ClusterAccess; readonly keyPrefix: string },
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const { index, term } = disk.applied;
+  // In one raft log, terms never fall.
+  if (disk.log !== undefined && status.raftIndex >= BigInt(index) && status.raftTerm < BigInt(term))
+    return Promise.resolve(`it is in raft term ${status.raftTerm}, but this host has applied an entry of term ${term}`);
+  return compareTwice(disk, signal, (records, head) =>
+    withMember(access, status.endpoint, async (client) => {
+      const read = async (request: Parameters<typeof client.page>[0]): Promise<KeyValue[]> =>
+        (await client.page({ ...request, serializable: true }, signal)).records.map(parseKeyValue);
+      const identity = Buffer.from(identityKey(keyPrefix));
+      const live = await read({ key: ZERO, rangeEnd: ZERO, keysOnly: true, limit: SAMPLED_KEYS });
+      const own = await readLastRecords(records, live, identity, signal);
+      // Compaction keeps the newest record of a key, so a key that has existed since before this host stopped is on its disk.
+      const differing = live.find(({ key, createRevision, modRevision }) => {
+        const found = own.sampled.get(key.toString('latin1'));
+        if (createRevision > head.revision || status.revision < head.revision) return false;
+        return found?.createRevision !== createRevision || (modRevision <= head.revision && found.modRevision !== modRevision);
+      });
+      if (differing !== undefined) return `${displayKey(differing.key)} was written at other revisions`;
+      for (const record of [own.identity, own.newest]) {
+        if (record === undefined || record.modRevision > status.revision) continue;
+        // The identity key never changes. The newest record may be compacted by now, which proves nothing.
+        const { key, value, modRevision } = record;
+        const found = await read({ key, ...(record !== own.identity && { revision: modRevision }) }).catch(() => undefined);
+        if (found !== undefined && found[0]?.value.equals(value) !== true) return `${displayKey(key)} differs at revision ${modRevision}`;
+      }
+      return undefined;
+    }),
+  );
+}
+
+interface LastRecords {
+  /** By key, in latin1. Undefined for a key that does not exist. */
+  readonly sampled: Map<string, Pick<KeyValue, 'createRevision' | 'modRevision'> | undefined>;
+  identity: KeyValue | undefined;
+  /** The last write of the database. */
+  newest: KeyValue | undefined;
+}
+
+/** Reads the whole database once. */
+async function readLastRecords(records: Bucket, sample: readonly KeyValue[], identity: Buffer, signal: AbortSignal): Promise<LastRecords> {
+  const last: LastRecords = {
+    sampled: new Map(sample.map(({ key }) => [key.toString('latin1'), undefined])),
+    identity: undefined,
+    newest: undefined,
+  };
+  for await (const batch of records.batches({ signal })) {
+    for (const { key: revision, value } of batch.filter(({ key }) => isRevision(key))) {
+      const key = keyOf(value);
+      if (key.equals(identity)) last.identity = isTombstone(revision) ? undefined : parseKeyValue(Buffer.from(value));
+      if (!last.sampled.has(key.toString('latin1'))) continue;
+      const { createRevision, modRevision } = parseKeyValue(value);
+      last.sampled.set(key.toString('latin1'), isTombstone(revision) ? undefined : { createRevision, modRevision });
+    }
+    const write = batch.findLast(({ key, value }) => isRevision(key) && !isTombstone(key) && keyOf(value).length > 0);
+    if (write !== undefined) last.newest = parseKeyValue(Buffer.from(write.value));
+  }
+  return last;
+}
+
+/** A running etcd can reuse the pages that are being read, so a difference counts only if a second read shows it too. */
+async function compareTwice({ database }: DataDirectory, signal: AbortSignal, compare: Comparison): Promise<string | undefined> {
+  const attempt = async (path: string): Promise<string | undefined> => {
+    const file = await openFile(path);
+    try {
+      const db = await openBolt(file, signal);
+      const records = await db.bucket('key', signal);
+      return records && (await compare(records, await readHead(db, signal)));
+    } finally {
+      await file.close();
+    }
+  };
+  try {
+    const reason = database === undefined ? undefined : await attempt(database);
+    return reason !== undefined && (await attempt(database!)) === reason ? reason : undefined;
+  } catch {
+    // A damaged database, or a member that refuses the read, shows no history.
+    signal.throwIfAborted();
+    return undefined;
+  }
+}

@@ -1,0 +1,142 @@
+// @programs debian-root etcd-3.6 ip versitygw
+/** Recoveries that are interrupted, repeated or run twice. Each test has its own cluster. */
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { Host, partition } from '../support/nodes/host.ts';
+import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
+import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { untilSucceeds } from '../support/nodes/systemd/service.ts';
+import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { until } from '../support/processes.ts';
+
+const DATA = '/var/lib/etcd/default';
+const STORE = ['--from', '/var/store'];
+
+let site: Site;
+let bucket: Bucket;
+beforeAll(async () => {
+  site = await startSite();
+  bucket = await site.startS3();
+});
+afterEach(async () => void (await Promise.all((await Host.poweredOn(site.network)).map((host) => host.powerOff()))));
+afterAll(() => site.stop());
+
+const backUp = async (host: SystemdHost, to = '/var/store'): Promise<string> =>
+  JSON.parse(await host.sh(['etcd-warden', 'backup', '--json', '--to', to], bucket)).id;
+const untilWritten = ({ etcd }: Victim, host: SystemdHost, value: string): Promise<void> =>
+  until(async () => (await etcd.etcdctl(host, 'put', 'key', value).catch(String)) === 'OK\n', 'the majority took no write');
+
+test('an interrupted recovery does not continue beside a successor, and its host can join that', async () => {
+  const victim = await startVictim(site, ['a1', 'a2', 'a3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await Promise.all([b.powerOff(), c.powerOff()]);
+  await recover(a, ['--lost', 'a2,a3'], { crashAt: 'recover-restore' });
+  await b.boot();
+  await recover(b, ['--lost', 'a1,a3'], { code: 3 });
+  await untilWritten(victim, b, 'acknowledged');
+  const refusal = await recover(a, ['--lost', 'a2,a3'], { code: 14 });
+  expect(refusal).toContain(`--join ${b.address}`);
+  expect(refusal).toContain('etcd is DOWN on this host');
+  expect(await recover(a, ['--join', b.address])).toContain('It is taken back first');
+  expect([await victim.listVoters(a), await victim.read(a, 'key')]).toEqual([['a1', 'a2'], 'acknowledged']);
+});
+
+test('of two recoveries that wait for each other, one starts a cluster', async () => {
+  const [a, b, c, d] = (await startVictim(site, ['b1', 'b2', 'b3', 'b4'], '3.6')).hosts;
+  await Promise.all([c.powerOff(), d.powerOff()]);
+  const runs = [a, b].map((host) => warden(host, ['recover', '--yes', '--lost', 'b3,b4', '--from-data-dir', DATA]));
+  await Promise.all([untilWaiting(a), untilWaiting(b)]);
+  await Promise.all([a, b].map((host) => host.sh('systemctl stop etcd')));
+  const outputs = (await Promise.all(runs)).map(({ output }) => output);
+  expect(outputs.filter((output) => output.includes('RECOVERED'))).toHaveLength(1);
+  expect(outputs.find((output) => !output.includes('RECOVERED'))).toMatch(/has (claimed|superseded) this.*recover --join/);
+});
+
+test('hosts that share only a store do not both recover, unless the cluster of the first is declared lost', async () => {
+  const victim = await startVictim(site, ['c1', 'c2', 'c3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  const from = ['--from', `${bucket.address}-c`];
+  await backUp(a, from[1]);
+  await c.powerOff();
+  await partition([a], [b]);
+  const second = ['--latest', '--lost', 'c1,c3', ...from];
+  await recover(b, second, { ...bucket, crashAt: 'recover-check' });
+  await recover(a, ['--latest', '--lost', 'c2,c3', ...from], { ...bucket, crashAt: 'recover-start-etcd' });
+  const refusal = await recover(b, second, { ...bucket, code: 14 });
+  expect(refusal).toContain(`the recovery on ${a.address} has claimed this cluster`);
+  expect(await a.sh(['etcd-warden', 'list', ...from], bucket)).not.toContain('foreign');
+  await a.powerOff();
+  const [, lost] = /add --lost (\w+)/.exec(refusal)!;
+  expect(await recover(b, [...second, '--lost', lost!], bucket)).toMatch(new RegExp(`supersedes cluster \\w+ and ${lost}`));
+});
+
+test('a run that changed nothing binds no later one, and one that did shows what is lost by now', async () => {
+  const victim = await startVictim(site, ['d1', 'd2', 'd3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  const latest = ['--latest', ...STORE];
+  await backUp(a);
+  expect(await recover(a, [...latest, '--timeout', '1s'], { code: 1 })).toContain('etcd is running on this host, and nothing was changed');
+  await untilWritten(victim, a, 'weeks of work');
+  const newest = await backUp(a);
+  expect(await recover(a, [...latest, '--dry-run'])).toMatch(new RegExp(`data backup ${newest}.*all writes of the last`));
+  await Promise.all([b.powerOff(), c.powerOff()]);
+  await recover(a, [...latest, '--lost', 'd2,d3'], { crashAt: 'recover-stop-etcd' });
+  await Promise.all([b.boot(), c.boot()]);
+  await untilWritten(victim, b, 'later');
+  expect(await recover(a, [...latest, '--lost', 'd2,d3', '--dry-run'])).toMatch(
+    new RegExp(`has a quorum.*backup ${newest}.*all writes after revision \\d+: member d. has revision \\d+`),
+  );
+});
+
+test('the only member with the data is not replaced by members that were emptied, and passed its revision', async () => {
+  const victim = await startVictim(site, ['e1', 'e2', 'e3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await victim.etcd.etcdctl(a, 'put', 'key', 'precious');
+  await backUp(a);
+  await Promise.all([a, b, c].map((host) => host.sh('systemctl stop etcd')));
+  await Promise.all([b, c].map((host) => host.sh(`rm -r ${DATA}/member`)));
+  await Promise.all([b, c].map((host) => host.sh('systemctl start etcd')));
+  for (let count = 0; count < 20; count++) await victim.etcd.etcdctl(b, 'put', 'heartbeat', String(count));
+  expect(await recover(a, STORE, { code: 14 })).toContain(`--from-data-dir ${DATA}`);
+  await victim.etcd.etcdctl(b, 'compact', '21');
+  expect(await recover(a, [], { code: 14 })).toContain('has a different history');
+});
+
+test('a member that is only stopped gets the advice to start it first, and is repaired if the operator goes on', async () => {
+  const victim = await startVictim(site, ['f1', 'f2', 'f3'], '3.6');
+  const [a, b] = victim.hosts;
+  await backUp(a);
+  await a.sh('systemctl stop etcd');
+  await untilWritten(victim, b, 'meanwhile');
+  expect(await recover(a, STORE)).toMatch(/^note: this host's data is intact.*systemctl start etcd.*f1 was replaced/);
+});
+
+test('--undo does not end the quorum of the new cluster unless the missing host is declared lost', async () => {
+  const victim = await startVictim(site, ['g1', 'g2', 'g3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await Promise.all([b, c].map((host) => host.sh('systemctl stop etcd')));
+  const output = await recover(a, ['--lost', 'g2,g3'], { code: 3 });
+  expect(output).not.toContain('rm -r');
+  for (const host of [b, c]) await recover(host, ['--join', a.address]);
+  await a.powerOff();
+  await untilWritten(victim, b, 'new');
+  expect(await recover(b, ['--undo'], { code: 14 })).toContain('would lose its quorum without this host');
+  expect(await recover(b, ['--undo', '--lost', 'g1', '--dry-run'])).toContain('ENDS THE QUORUM');
+  expect(await victim.read(c, 'key')).toBe('new');
+});
+
+test('Ctrl-C says that etcd is down, and a hangup of the terminal does not end the recovery', async () => {
+  const victim = await startVictim(site, ['h1'], '3.6');
+  const [host] = victim.hosts;
+  await untilWritten(victim, host, 'saved');
+  await backUp(host);
+  const run = (signal: string, rounds: number): Promise<string> =>
+    host.sh(`set -m; etcd-warden recover --yes --latest ${STORE.join(' ')} >/tmp/output 2>&1 &
+      until grep -q 'steps' /tmp/output && grep -qs stop-etcd /var/lib/etcd-warden-recover/*.json; do sleep 0.02; done
+      for _ in $(seq ${rounds}); do sleep 0.1; kill -${signal} -- -$! || true; sleep 0.4; done; wait $! || true; tr -s '\\n ' ' ' </tmp/output`);
+  expect(await run('INT', 1)).toMatch(/etcd is DOWN on this host.*same command.*recover --undo/);
+  await host.sh('rm /tmp/output; touch /tmp/output');
+  expect(await run('HUP', 8)).toContain('RECOVERED');
+  await untilSucceeds(host, 'systemctl is-active etcd');
+  expect(await victim.read(host, 'key')).toBe('saved');
+});
