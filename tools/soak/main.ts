@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { printLine, printTitle } from '../demo/output.ts';
+import { soakRecover } from './recover.ts';
 import { soakAdvice } from './advice.ts';
 import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts';
 import { LANES, sleep, runLane } from './faults.ts';
@@ -17,7 +18,7 @@ import { compareRevisions, collectHashes, untilRecorded } from './revision-hashe
 import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
 
 const USAGE =
-  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice [--minutes 60] [--seed N]';
+  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--recover [--minutes 60] [--seed N]';
 
 interface Options {
   readonly minutes: number;
@@ -25,13 +26,14 @@ interface Options {
   readonly everySeconds: number;
   readonly lanes: readonly string[];
   readonly advice: boolean;
+  readonly recover: boolean;
 }
 
 function parseOptions(args: string[]): Options {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({
     args,
-    options: { minutes: text, seed: text, every: text, only: text, advice: { type: 'boolean' } },
+    options: { minutes: text, seed: text, every: text, only: text, advice: { type: 'boolean' }, recover: { type: 'boolean' } },
   });
   const options = {
     minutes: Number(values.minutes ?? 60),
@@ -39,6 +41,7 @@ function parseOptions(args: string[]): Options {
     everySeconds: Number(values.every ?? 30),
     lanes: values.only?.split(',') ?? Object.keys(LANES),
     advice: values.advice === true,
+    recover: values.recover === true,
   };
   const known = options.lanes.every((lane) => Object.hasOwn(LANES, lane));
   if (!(options.minutes > 0) || !Number.isInteger(options.seed) || 60 % options.everySeconds !== 0 || !known) throw new Error(USAGE);
@@ -113,7 +116,8 @@ try {
   if (args.includes('--help')) printLine(USAGE);
   else {
     const options = parseOptions(args);
-    if (!(await (options.advice ? soakAdvice(options) : main(options)))) process.exitCode = 1;
+    const soak = options.recover ? soakRecover : options.advice ? soakAdvice : main;
+    if (!(await soak(options))) process.exitCode = 1;
   }
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);

@@ -1,0 +1,22 @@
+import { expect, test } from 'vitest';
+import { simulate } from '../../../test/support/recovery-model/simulate.ts';
+
+const STORIES = 1_500;
+
+test('whatever fails and whatever operators type, one cluster is writable, no data is deleted, and the advice heals it', () => {
+  const outcomes = new Map<string, number>();
+  for (let seed = 1; seed <= STORIES; seed++) simulate(seed, outcomes);
+  // The stories must reach every decision, and every refusal that the model can cause.
+  const decisions = ['rebuild', 'resume', 'repair', 'join new', 'join resume', 'join take-back', 'undo', 'none'];
+  const refusals = [
+    'rival',
+    'unfinished',
+    'other-history',
+    'newer-elsewhere',
+    'quorum-unknown',
+    'quorum-returned',
+    'ends-quorum',
+    'second-quorum',
+  ];
+  expect([...outcomes.keys()]).toEqual(expect.arrayContaining([...decisions, ...refusals]));
+}, 120_000);

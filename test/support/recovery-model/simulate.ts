@@ -1,0 +1,230 @@
+/** One seeded story: disasters, operators who type any command on any host, and then an operator who follows the advice. */
+import { bindingRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
+import type { Command } from '../../../src/recover/decide/types.ts';
+import { seeded } from '../random.ts';
+import { LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
+import { addAndPromote } from './steps.ts';
+import { type Data, type Host, isPublic, World } from './world.ts';
+
+const MOVES = 400;
+const ADVICE_ROUNDS = 400;
+const PLAIN: Command = { mode: 'recover', named: '', joinHost: '', lost: [], survivors: [] };
+
+interface Typed {
+  readonly host: Host;
+  readonly command: Command;
+}
+
+/**
+ * @param outcomes counts the decisions and the refusals by their rule
+ * @throws Violation with the story
+ */
+export function simulate(seed: number, outcomes: Map<string, number>): void {
+  const random = seeded(seed);
+  const size = 1 + random.below(5);
+  const seats = Array.from({ length: size }, (_, index) => ({ name: `n${index + 1}`, learner: index > 0 && random.below(8) === 0 }));
+  const story = new Story(new World(random, seats), outcomes);
+  story.world.note(`seed ${seed}: ${seats.map(({ name, learner }) => `${name}${learner ? ' (learner)' : ''}`).join(', ')}`);
+  const calm = 2 + random.below(40);
+  for (let move = 0; move < MOVES; move++) {
+    if (move < 12 ? story.world.chance(40) : random.below(calm * 3) === 0) story.causeFault();
+    else if (story.world.chance(8)) story.typeSomething();
+    else story.letTimePass();
+    story.check();
+  }
+  if (story.world.isCovered) story.followAdvice();
+}
+
+class Story {
+  readonly world: World;
+  readonly #outcomes: Map<string, number>;
+  readonly #isHonest: boolean;
+  /** The commands that the last messages have advised. */
+  #advice: Typed[] = [];
+  readonly #typed = new Map<Host, Command>();
+  /** A message has advised `member replace` for these. */
+  readonly #replaceable = new Set<Host>();
+  readonly #disks = new Set<Data>();
+
+  constructor(world: World, outcomes: Map<string, number>) {
+    this.world = world;
+    this.#outcomes = outcomes;
+    this.#isHonest = world.chance(75);
+    this.#write();
+  }
+
+  causeFault(): void {
+    const { world } = this;
+    const host = world.pick(world.hosts.filter(({ isDead }) => !isDead));
+    if (host === undefined) return;
+    const faults: Record<string, () => void> = {
+      'loses power': () => world.powerOff(host),
+      'is lost': () => world.bury(host),
+      boots: () => void (host.isUp = true),
+      reboots() {
+        world.powerOff(host);
+        host.isUp = true;
+      },
+      'kills recover': () => world.kill(host),
+      'changes sides': () => void (host.side = 1 - host.side),
+      'reconnects all': () => world.hosts.forEach((each) => (each.side = 0)),
+      'toggles the store': () => void (host.reachesStore = !host.reachesStore),
+      'loses its disk': () => void (host.journal === undefined && host.process === undefined && this.#wipe(host)),
+      'sees the others emptied': () => this.#emptyMajority(host),
+    };
+    const name = world.pick(Object.keys(faults).flatMap((each) => (each === 'is lost' ? [each] : [each, each])))!;
+    world.note(`${host.name} ${name}`);
+    faults[name]!();
+  }
+
+  #wipe(host: Host): void {
+    this.#disks.delete(host.data!);
+    host.data = undefined;
+  }
+
+  /** The others start as a new cluster with the old IDs, and its clients pass the old revision. */
+  #emptyMajority(kept: Host): void {
+    const { world } = this;
+    const others = world.hosts.filter((host) => host !== kept);
+    const isUntouched = world.hosts.every(
+      ({ journal, process, data }) => journal === undefined && process === undefined && data?.history === 0,
+    );
+    if (!isUntouched || others.length < 2) return;
+    kept.isStopped = true;
+    const writes = Array.from({ length: world.random.below(2 * kept.data!.writes.length + 2) }, () => world.next());
+    for (const host of others) {
+      this.#wipe(host);
+      host.data = { clusterId: 'c0', history: 1, index: writes.length + 1, writes, members: world.initial, records: [] };
+    }
+  }
+
+  typeSomething(): void {
+    const { world } = this;
+    const advised = world.chance(60) ? world.pick(this.#advice) : undefined;
+    if (advised !== undefined) return this.#type(advised);
+    const host = world.pick(world.hosts)!;
+    const others = world.hosts.filter((each) => each !== host);
+    const unreachable = others.filter((each) => !each.isUp || each.side !== host.side).map(({ name }) => name);
+    const lost = world.chance(50) ? unreachable : [];
+    const commands: Command[] = [
+      { ...PLAIN, lost },
+      { ...PLAIN, lost, named: world.pick([LATEST, LATEST, OWN_DATA])! },
+      this.#typed.get(host) ?? PLAIN,
+      this.#typed.get(host) ?? PLAIN,
+      { ...PLAIN, mode: 'undo' },
+      ...others
+        .slice(world.random.below(others.length + 1))
+        .slice(0, 1)
+        .map(({ name }): Command => ({ ...PLAIN, mode: 'join', joinHost: name })),
+    ];
+    if (world.chance(10) && host.journal === undefined && isPublic(host) && others.some(({ journal }) => journal?.state === 'running')) {
+      world.note(`${host.name}: systemctl stop etcd`);
+      host.isStopped = true;
+    } else this.#type({ host, command: world.pick(commands)! });
+  }
+
+  #type({ host, command }: Typed, isHonest = this.#isHonest): void {
+    const { world } = this;
+    if (!host.isUp || host.process !== undefined || (host.onlyJoins && command.mode !== 'join')) return;
+    if (command.joinHost === host.name) return;
+    if (command.joinHost === 'HOST') world.fail('the advice names no host');
+    this.#typed.set(host, command);
+    const { mode, joinHost, named, lost } = command;
+    world.note(`${host.name}# ${[mode, joinHost, named, lost.length > 0 ? `--lost ${lost.join()}` : ''].filter(Boolean).join(' ')}`);
+    const operator: Operator = {
+      isHonest,
+      print: (text) => {
+        const all = [...this.#advice.slice(-6), ...this.#commandsIn(text, { host, command })];
+        this.#advice = [...new Map(all.map((each) => [JSON.stringify([each.host.name, each.command]), each])).values()];
+        if (text.includes('member replace')) this.#replaceable.add(host);
+      },
+      count: (outcome) => void this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1),
+    };
+    host.process = runCommand(world, host, command, operator);
+    this.#advance(host);
+  }
+
+  /** Reads a hint as an operator would: commands in backquotes, the host after them, and flags to add. */
+  #commandsIn(text: string, { host, command }: Typed): Typed[] {
+    const spelled = Array.from(text.matchAll(/`etcd-warden recover([^`]*)`(?: on (n\d))?/g), ([, args = '', where]): Typed => {
+      const joinHost = /--join (\S+)/.exec(args)?.[1] ?? '';
+      const mode = args.includes('--undo') ? 'undo' : joinHost === '' ? 'recover' : 'join';
+      const named = [LATEST, OWN_DATA].find((each) => args.includes(each)) ?? '';
+      return { host: where === undefined ? host : this.world.host(where), command: { ...PLAIN, mode, joinHost, named } };
+    });
+    const added = [
+      ...Array.from(text.matchAll(/add --lost ([\w,]*\w)/g), ([, names]) => ({ lost: [...command.lost, ...names!.split(',')] })),
+      ...[LATEST, OWN_DATA].flatMap((named) => (text.includes(named) && command.mode === 'recover' ? [{ named }] : [])),
+      ...(/same command|then again/.test(text) ? [{}] : []),
+    ];
+    return [...spelled, ...added.map((flags) => ({ host, command: { ...command, ...flags } }))];
+  }
+
+  #advance(host: Host): void {
+    if (host.process?.next().done === true) this.world.kill(host);
+    if (isPublic(host) && host.journal?.mode === 'join' && host.data!.clusterId === host.journal.successor) host.onlyJoins = false;
+    for (const group of this.world.quorums()) this.world.commit(group);
+  }
+
+  letTimePass(): void {
+    const { world } = this;
+    const host = world.pick(world.hosts.filter(({ process }) => process !== undefined));
+    if (host !== undefined) this.#advance(host);
+    if (world.chance(20)) this.#write();
+  }
+
+  /** The daemon backs up only the cluster that continues the backups, or succeeds it. */
+  #write(): void {
+    const { world } = this;
+    for (const group of world.quorums()) {
+      world.commit(group, { writes: [...group[0]!.data!.writes, world.next()] });
+      const { data, reachesStore } = group[0]!;
+      const last = world.store.backups.at(-1) ?? { clusterId: 'c0', history: 0 };
+      const continues = last.clusterId === data!.clusterId && last.history === data!.history;
+      if (reachesStore && continues && world.chance(20)) world.store.backups.push({ ...data! });
+    }
+  }
+
+  check(): void {
+    const { world } = this;
+    for (const group of world.quorums()) world.commit(group);
+    const writable = world.quorums().map(([first]) => first!.data!.clusterId);
+    if (writable.length > 1 && world.isCovered) world.fail(`two writable clusters: ${writable.join(' and ')}`);
+    const present = new Set(world.hosts.flatMap(({ data, aside }) => [...aside, ...(data === undefined ? [] : [data])]));
+    if ([...this.#disks].some((data) => !present.has(data))) world.fail('data was deleted');
+    for (const data of present) this.#disks.add(data);
+  }
+
+  /** The operator declares only what is true, and picks any of the advised commands. */
+  followAdvice(): void {
+    const { world } = this;
+    world.note('the faults end');
+    const alive = (): Host[] => world.hosts.filter(({ isDead }) => !isDead);
+    for (const host of alive()) Object.assign(host, { isUp: true, side: 0, reachesStore: true });
+    this.check();
+    const hasData = (): boolean =>
+      world.store.backups.length > 0 || alive().some(({ data, journal }) => (data ?? journal?.old) !== undefined);
+    const outsiders = (): Host[] =>
+      alive().filter((host) => world.quorumOf(host) === undefined || isUnfinished(bindingRunOf(host.journal)));
+    for (let round = 0; outsiders().length > 0 && hasData() && world.isCovered; round++) {
+      if (round === ADVICE_ROUNDS) world.fail('the advice does not end in a healthy cluster');
+      // The operator knows by now which hosts are needed.
+      for (const host of world.hosts) host.onlyJoins = false;
+      const advised = world.chance(70) ? this.#advice.splice(world.random.below(this.#advice.length || 1), 1)[0] : undefined;
+      const next = advised ?? { host: world.pick(outsiders())!, command: PLAIN };
+      const declaresRunning = world.hosts.some(
+        (host) => isPublic(host) && next.command.lost.some((word) => [host.name, host.data!.clusterId].includes(word)),
+      );
+      const [other] = world.quorums()[0] ?? [];
+      // The operator presses Ctrl-C first.
+      if (world.chance(50)) world.kill(next.host);
+      if (other !== undefined && this.#replaceable.delete(next.host) && world.quorumOf(next.host) === undefined)
+        Object.assign(next.host, { journal: undefined, process: addAndPromote({ world, host: next.host }, other) });
+      else if (!declaresRunning) this.#type(next, true);
+      for (let move = 0; move < 20 && world.hosts.some(({ process }) => process !== undefined); move++) {
+        for (const host of world.hosts.filter(({ process }) => process !== undefined)) this.#advance(host);
+        this.check();
+      }
+    }
+  }
+}

@@ -1,0 +1,270 @@
+/** What each step does to a modelled host. At each `yield`, other hosts act, and this one can crash. */
+import { WardenError } from '../../../src/errors.ts';
+import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
+import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
+import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
+import { targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
+import { othersOf } from '../../../src/recover/decide/members.ts';
+import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/order.ts';
+import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
+import type { Target } from '../../../src/recover/decide/types.ts';
+import { hostOf } from '../../../src/restore/plan/shell.ts';
+import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
+import {
+  clientUrlOf,
+  type Data,
+  type Host,
+  isPublic,
+  type ModelJournal,
+  type ModelRebuild,
+  peerUrlOf,
+  reaches,
+  type World,
+} from './world.ts';
+
+export type StepName = RebuildStepName | JoinStepName | UndoStepName;
+type Work = Generator<void, void>;
+
+export interface Run {
+  readonly world: World;
+  readonly host: Host;
+  readonly lost: readonly string[];
+  /** The store could be listed when the command started. */
+  readonly hasStore: boolean;
+  readonly recorded: Recorded;
+  /** Receives what the command tells the operator. */
+  readonly print: (advice: string) => void;
+}
+
+/** After this many polls, a command that waits for another host times out. */
+const MAX_POLLS = 60;
+
+function timeout(hint = ''): WardenError {
+  return new WardenError('timeout', 'the other host did not act', {
+    hint: `${hint}. Run the same command again, or \`etcd-warden recover --undo\``,
+  });
+}
+
+export function* runStep(name: StepName, journal: ModelJournal, run: Run): Work {
+  const { world, host } = run;
+  const isStored = run.hasStore && host.reachesStore;
+  if (name === 'stop-etcd' || name === 'undo-stop-etcd') {
+    Object.assign(host, { isHeld: true, isPrivate: false, hasServed: false });
+    const successor = journal.mode === 'rebuild' && name === 'undo-stop-etcd' ? world.successors.get(journal.successor ?? '') : undefined;
+    if (successor !== undefined) successor.isEnded = true;
+  } else if (name === 'undo-restore') {
+    if (host.data !== journal.old) replaceData(host, journal.old);
+  } else if (name === 'undo-start-etcd') startOld(journal, run);
+  else if (name === 'undo-withdraw') {
+    journal.owesStores = !isStored;
+    if (isStored) world.store.records.push(...withdrawnOn(host));
+  } else if (journal.mode === 'join') yield* runJoinStep(name, journal, run);
+  else yield* runRebuildStep(name, journal, run);
+}
+
+export function replaceData(host: Host, data: Data | undefined): void {
+  host.aside = [...host.aside.filter((each) => each !== data), ...(host.data === undefined ? [] : [host.data])];
+  host.data = data;
+}
+
+export function start(host: Host): void {
+  Object.assign(host, { isHeld: false, isStopped: false, isPrivate: false });
+}
+
+function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work {
+  const { world, host } = run;
+  const isStored = run.hasStore && host.reachesStore;
+  if (name === 'stop-others') yield* waitForOthers(journal, journal.rebuild.running, run);
+  else if (name === 'restore') {
+    const clusterId = (journal.successor ??= `${(world.random.below(15) + 1).toString(16)}a${world.next()}`);
+    yield;
+    const members = [{ name: host.name, learner: false }];
+    if (host.data?.clusterId !== clusterId) replaceData(host, { ...journal.source, clusterId, index: 1, members });
+  } else if (name === 'check') {
+    host.isPrivate = true;
+    yield;
+    record(journal, run);
+    yield;
+    host.isPrivate = false;
+  } else if (name === 'start-etcd' || name === 'record') {
+    if (!isPublic(host)) yield* startWithoutRival(journal, run);
+    record(journal, run);
+  } else if (name === 'publish' && isStored) world.store.records.push(...journal.earlier, ...journal.successions);
+  else if (name === 'backup' && isStored) world.store.backups.push({ ...host.data! });
+}
+
+function record(journal: ModelRebuild, { world, host }: Run): void {
+  const { clusters, lost } = journal.rebuild;
+  const missing = clusters.filter(
+    ({ clusterId }) => clusterId && journal.successions.every(({ predecessor }) => predecessor !== clusterId),
+  );
+  const added = missing.map(({ clusterId, members }): Succession => ({
+    schema: 1,
+    id: String(world.next()).padStart(8, '0'),
+    cluster: 'main',
+    predecessor: clusterId!,
+    successor: journal.successor!,
+    time: 'then',
+    host: host.name,
+    source: { kind: 'disk', revision: '1' },
+    revision: '1',
+    members: members.map((member) => ({ ...member, voter: !member.learner })),
+    lost,
+    voters: members.length,
+  }));
+  journal.successions = [...journal.successions, ...added];
+  host.data!.records = mergeSuccessions([...host.data!.records, ...journal.earlier, ...journal.successions]);
+}
+
+function gateOf(journal: ModelRebuild, awaited: readonly string[], stored: Recorded, { world, host }: Run) {
+  const recorded = { ...stored, successions: [...journal.earlier, ...stored.successions] };
+  return evaluateOthers(observe(world, host, journal.rebuild.clusters, recorded), journal, awaited);
+}
+
+function* waitForOthers(journal: ModelRebuild, running: readonly string[], run: Run): Work {
+  let awaited = running.filter((name) => !journal.rebuild.lost.includes(name));
+  for (let polls = 0; polls < MAX_POLLS; polls++) {
+    const gate = gateOf(journal, awaited, NOTHING_RECORDED, run);
+    if (gate.action === 'go') return;
+    if (gate.action !== 'wait') {
+      if (!hasChangedHost(journal)) run.host.journal = undefined;
+      throw gate.action === 'refuse' ? gate : gate.refusal;
+    }
+    awaited = gate.members.map(({ name }) => name);
+    journal.rebuild.running = [...new Set([...journal.rebuild.running, ...awaited])];
+    if (polls === 0) for (const name of awaited) run.print(`run \`etcd-warden recover --join ${run.host.name}\` on ${name}`);
+    yield;
+  }
+  throw new WardenError('timeout', 'they did not stop', { hint: `add --lost ${awaited.join(',')}, or run the same command again` });
+}
+
+/** The model closes the claim's port and starts etcd in one move. On real hosts, holding the claim covers that gap. */
+function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
+  const { world, host } = run;
+  const publish = (withdrawn: Partial<Claim>): Claim => {
+    const predecessors = journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
+    const serial = (journal.claimSerial = (journal.claimSerial ?? 0) + 1);
+    const claim = {
+      schema: CLAIM_SCHEMA,
+      successor: journal.successor!,
+      predecessors,
+      serial,
+      time: 'then',
+      clientUrl: clientUrlOf(host.name),
+    };
+    if (run.hasStore && host.reachesStore) world.store.claims.push({ ...claim, ...withdrawn });
+    return claim;
+  };
+  for (;;) {
+    host.claim = publish({});
+    let reachedStore = run.hasStore && host.reachesStore;
+    yield;
+    let stored = run.hasStore ? readStore(world, host) : NOTHING_RECORDED;
+    reachedStore &&= host.reachesStore;
+    yield;
+    let gate = gateOf(journal, [], stored, run);
+    for (let polls = 0; gate.action === 'outwait' && polls < MAX_POLLS; polls++) {
+      yield;
+      if (run.hasStore && host.reachesStore) stored = readStore(world, host);
+      gate = gateOf(journal, [], stored, run);
+    }
+    if (gate.action === 'go') {
+      checkRivals(journal, reachedStore, run);
+      journal.mayHaveServed = true;
+      yield;
+      host.claim = undefined;
+      return start(host);
+    }
+    if (journal.mayHaveServed !== true) publish({ withdrawn: true });
+    host.claim = undefined;
+    if (gate.action !== 'wait') throw gate.action === 'refuse' ? gate : gate.refusal;
+    const names = gate.members.map(({ name }) => name);
+    yield* waitForOthers(journal, names, run);
+  }
+}
+
+/** Judges a start by what the model knows, without the product's rules. */
+function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, { world, host }: Run): void {
+  const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
+  const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));
+  for (const [id, other] of world.successors) {
+    if (superseded.includes(id)) other.isEnded = true;
+    if (id === successor || other.isEnded) continue;
+    const isSeen = asked.some(
+      (each) => (responds(host, each) && each.data!.clusterId === id) || (reaches(host, each) && each.claim?.successor === id),
+    );
+    const isRelated = world.store.claims.some(
+      (claim) => claim.successor === id && claim.predecessors.some((each) => superseded.includes(each)),
+    );
+    if (isSeen || (reachedStore && other.reachedStore && isRelated))
+      world.fail(`${host.name} starts a successor, although it can see ${id}`);
+    world.note(`nothing connects ${host.name} with ${id}`);
+    world.isCovered = false;
+  }
+  world.successors.set(successor!, { host, reachedStore, isEnded: false });
+}
+
+export function readTarget({ world, host }: Run, endpoint: string, old: Data | undefined, known: readonly Succession[]): Target {
+  const there = world.host(hostOf(endpoint));
+  if (!responds(host, there)) return { kind: 'unreachable', reason: 'no response' };
+  return targetOf(there.data!, { name: host.name, peerUrls: [peerUrlOf(host.name)], clusterId: old?.clusterId }, known);
+}
+
+function* runJoinStep(name: StepName, journal: Exclude<ModelJournal, ModelRebuild>, run: Run): Work {
+  const { world, host } = run;
+  const { endpoint } = journal.joining;
+  const there = world.host(hostOf(endpoint));
+  if (name === 'undo-leave') {
+    const group = world.quorums().find(([first]) => first!.data!.clusterId === journal.successor && reaches(host, first!));
+    const members = group?.[0]!.data!.members.filter((seat) => seat.name !== host.name) ?? [];
+    const staying = group?.filter((each) => members.some((seat) => seat.name === each.name && !seat.learner)) ?? [];
+    if (staying.length > members.filter(({ learner }) => !learner).length / 2) world.commit(group!, { members });
+    return;
+  }
+  for (let polls = 0; polls < MAX_POLLS; polls++, yield) {
+    const target = readTarget(run, endpoint, journal.old, [...journal.earlier, ...run.recorded.successions]);
+    if (target.kind === 'barred') throw target.refusal;
+    if (name === 'join' && target.kind === 'unrelated') throw unrelatedRefusal(endpoint, target, host);
+    if (target.kind !== 'successor') continue;
+    if (name === 'wait') return;
+    if (world.quorumOf(there) === undefined) break;
+    journal.successor = there.data!.clusterId;
+    return yield* addAndPromote(run, there);
+  }
+  throw timeout(waitedInVainHint(endpoint));
+}
+
+/** Gives the host a new member of the cluster that runs on the other one. */
+export function* addAndPromote({ world, host }: Pick<Run, 'world' | 'host'>, other: Host): Work {
+  const clusterId = other.data?.clusterId;
+  for (const learner of [true, false]) {
+    const group = reaches(host, other) && other.data?.clusterId === clusterId ? world.quorumOf(other) : undefined;
+    if (group === undefined) throw timeout();
+    const isVoter = group.includes(host) && group[0]!.data!.members.some((seat) => seat.name === host.name && !seat.learner);
+    if (isVoter) return;
+    const members = [...group[0]!.data!.members.filter((seat) => seat.name !== host.name), { name: host.name, learner }];
+    world.commit(group, { members });
+    if (learner) replaceData(host, { ...other.data! });
+    start(host);
+    yield;
+  }
+}
+
+function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): void {
+  if (journal.old === undefined) return void (host.isHeld = false);
+  const there = journal.mode === 'join' ? world.host(hostOf(journal.joining.endpoint)) : undefined;
+  const known = { ...recorded, successions: [...recorded.successions, ...withdrawnOn(host)] };
+  const cluster = describe(world, host, journal.old.clusterId, journal.old.members);
+  const observed = observe(world, host, [cluster], known, there === undefined ? [] : [there.name]);
+  const joinedPeer =
+    there !== undefined && reaches(host, there) && (isPublic(there) || there.isPrivate) ? there.data!.clusterId : undefined;
+  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer });
+  if (refusal !== undefined) throw refusal;
+  for (const [id, other] of world.successors) {
+    const isKnown = observed.running.some(({ clusterId }) => clusterId === id) || journal.successor === id || other.host === there;
+    if (other.isEnded || isKnown || recorded.claims.some(({ successor }) => successor === id)) continue;
+    world.note(`nothing connects ${host.name} with ${id}`);
+    world.isCovered = false;
+  }
+  start(host);
+}

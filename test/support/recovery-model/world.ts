@@ -1,0 +1,172 @@
+/** Modelled hosts with one etcd member each, a network that can split in two, and one store. */
+import type { Claim } from '../../../src/format/claim.ts';
+import type { Succession } from '../../../src/format/succession.ts';
+import type { PastJoin, PastRebuild } from '../../../src/recover/decide/types.ts';
+import type { Random } from '../random.ts';
+
+export interface Seat {
+  readonly name: string;
+  readonly learner: boolean;
+}
+
+/** A data directory, or a backup. */
+export interface Data {
+  readonly clusterId: string;
+  /** Members that start on empty directories keep the cluster ID, and begin another history. */
+  readonly history: number;
+  index: number;
+  /** The numbers of the acknowledged writes. */
+  writes: readonly number[];
+  members: readonly Seat[];
+  records: readonly Succession[];
+}
+
+interface Kept {
+  /** The data that the host had at the confirmation. */
+  readonly old: Data | undefined;
+  readonly earlier: readonly Succession[];
+}
+
+export type ModelRebuild = PastRebuild & Kept & { readonly source: Data; successions: readonly Succession[] };
+export type ModelJournal = ModelRebuild | (PastJoin & Kept);
+
+export interface Host {
+  readonly name: string;
+  isUp: boolean;
+  /** An operator keeps it off. */
+  isDead: boolean;
+  side: number;
+  reachesStore: boolean;
+  data: Data | undefined;
+  aside: Data[];
+  /** `recover` keeps the unit stopped. */
+  isHeld: boolean;
+  /** An operator has stopped the unit, and nothing but `recover` starts it. */
+  isStopped: boolean;
+  /** It was declared lost while it was reachable, so its old member is never started again. */
+  onlyJoins: boolean;
+  isPrivate: boolean;
+  /** etcd serves clients only after it has had a quorum. */
+  hasServed: boolean;
+  claim: Claim | undefined;
+  journal: ModelJournal | undefined;
+  process: Generator<void, void> | undefined;
+}
+
+export interface Successor {
+  readonly host: Host;
+  readonly reachedStore: boolean;
+  isEnded: boolean;
+}
+
+export class World {
+  readonly random: Random;
+  readonly hosts: Host[];
+  readonly initial: readonly Seat[];
+  readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[] };
+  /** The clusters that a recovery has started. */
+  readonly successors = new Map<string, Successor>();
+  /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
+  isCovered = true;
+  readonly trace: string[] = [];
+  #counter = 0;
+
+  constructor(random: Random, seats: readonly Seat[]) {
+    this.random = random;
+    this.initial = seats;
+    this.hosts = seats.map(({ name }) => ({
+      name,
+      isUp: true,
+      isDead: false,
+      side: 0,
+      reachesStore: true,
+      data: { clusterId: 'c0', history: 0, index: 1, writes: [], members: seats, records: [] },
+      aside: [],
+      isHeld: false,
+      isStopped: false,
+      onlyJoins: false,
+      isPrivate: false,
+      hasServed: true,
+      claim: undefined,
+      journal: undefined,
+      process: undefined,
+    }));
+  }
+
+  next(): number {
+    return ++this.#counter;
+  }
+
+  pick<T>(items: readonly T[]): T | undefined {
+    return items.length === 0 ? undefined : items[this.random.below(items.length)];
+  }
+
+  chance(percent: number): boolean {
+    return this.random.below(100) < percent;
+  }
+
+  host(name: string): Host {
+    return this.hosts.find((each) => each.name === name)!;
+  }
+
+  note(text: string): void {
+    this.trace.push(text);
+  }
+
+  fail(rule: string): never {
+    throw new Violation(`${rule}\n${this.trace.join('\n')}`);
+  }
+
+  /** Returns the groups of members that have a quorum, each with its most recent member first. */
+  quorums(): Host[][] {
+    const groups = Map.groupBy(this.hosts.filter(isPublic), ({ data, side }) => `${data!.clusterId} ${data!.history} ${side}`);
+    return [...groups.values()].flatMap((group) => {
+      const sorted = group.toSorted((a, b) => b.data!.index - a.data!.index);
+      const { members } = sorted[0]!.data!;
+      const listed = sorted.filter(({ name }) => members.some((seat) => seat.name === name));
+      const voters = members.filter(({ learner }) => !learner);
+      return listed.filter(({ name }) => voters.some((seat) => seat.name === name)).length > voters.length / 2 ? [listed] : [];
+    });
+  }
+
+  quorumOf(host: Host): Host[] | undefined {
+    return this.quorums().find((group) => group.includes(host));
+  }
+
+  /** Replicates the data in each quorum, after an optional change. */
+  commit(group: readonly Host[], change?: Partial<Data>): void {
+    const leader = group[0]!.data!;
+    const { index, writes, members, records } = { ...leader, ...change, index: leader.index + (change === undefined ? 0 : 1) };
+    for (const host of group) {
+      Object.assign(host.data!, { index, writes, members, records });
+      host.hasServed = true;
+    }
+  }
+
+  powerOff(host: Host): void {
+    this.kill(host);
+    host.isUp = host.hasServed = false;
+  }
+
+  bury(host: Host): void {
+    this.powerOff(host);
+    host.isDead = true;
+  }
+
+  kill(host: Host): void {
+    host.process = host.claim = undefined;
+  }
+}
+
+export class Violation extends Error {}
+
+export function isPublic({ isUp, data, isHeld, isStopped, isPrivate }: Host): boolean {
+  return isUp && data !== undefined && !isHeld && !isStopped && !isPrivate;
+}
+
+export function reaches(from: Host, to: Host): boolean {
+  return to.isUp && from.side === to.side;
+}
+
+export const clientUrlOf = (name: string): string => `https://${name}:2379`;
+export const peerUrlOf = (name: string): string => `https://${name}:2380`;
