@@ -101,7 +101,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   {
     name: 'member',
     arguments: '<action> [name]',
-    summary: 'list, add, remove, promote or replace members',
+    summary: 'list, add, remove, promote, replace or restart members',
     load: () => import('./commands/cluster/member.ts'),
   },
   { name: 'status', summary: 'show the health of the cluster and its backups', load: () => import('./commands/cluster/status.ts') },

@@ -2,10 +2,9 @@
 import { command } from '../util/quote.ts';
 import type { Step } from '../step.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
-import type { NewSetting, SettingsFile } from './settings.ts';
+import type { NewSetting } from './settings.ts';
 import { kubectlFor } from './statefulset/hosts.ts';
-import { changeManifest, MANIFESTS, parkPods, POD_LOG, PODS_GONE, stopPods, unparkPods } from './static-pods.ts';
-import { changeUnit } from './systemd-change.ts';
+import { MANIFESTS, POD_LOG, PODS_GONE, stopPods, unparkPods } from './static-pods.ts';
 import { startWithTimeout } from './wait-commands.ts';
 
 /** The ways in which etcd can run on a host. */
@@ -21,8 +20,6 @@ export interface MemberHost {
   readonly platform: PlatformName;
   /** The systemd unit without `.service`, the name of a static pod manifest or container, or `NAMESPACE/NAME` of a StatefulSet. */
   readonly unit?: string | undefined;
-  /** The files of this unit, in override order. */
-  readonly files?: readonly SettingsFile[] | undefined;
 }
 
 interface Certificates {
@@ -45,6 +42,8 @@ export interface PlatformRow {
   readonly log: (unit: string) => string | undefined;
   /** The commands to run on the host of one member. They end with an etcd restart. */
   readonly change?: (settings: readonly NewSetting[], host: MemberHost) => readonly string[];
+  /** Set if those commands protect the quorum, and wait until the member has caught up. */
+  readonly changeWaits?: true;
   /** Set if the platform reconfigures and restarts all members itself. */
   readonly changeAll?: (rounds: readonly (readonly NewSetting[])[], host: MemberHost) => Step[];
   /** The step that persists the change, run once after all members were changed. */
@@ -91,6 +90,14 @@ const byUnit = {
   restart: (unit: string) => [command('systemctl', 'restart', '--no-block', unit)],
   log: (unit: string) => command('journalctl', '-o', 'cat', '--since', '-1h', '-u', unit),
 };
+
+function memberRestart(flags: readonly string[], settings: readonly NewSetting[]): string {
+  return command('etcd-warden', 'member', 'restart', ...flags, ...settings.flatMap(({ flag, value }) => ['--set', `${flag}=${value}`]));
+}
+
+function restartPod(pod: string, settings: readonly NewSetting[]): string {
+  return memberRestart(pod === 'etcd' ? [] : ['--static-pod', `${MANIFESTS}/${pod}.yaml`], settings);
+}
 
 function rancherRow(rancher: Rancher): PlatformRow {
   const { name, product, unit, kill, crictl, server } = rancher;
@@ -144,26 +151,25 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     }),
     start: byUnit.revive,
     ...byUnit,
-    change: changeUnit,
+    change: (settings, { unit = 'etcd' }) => [memberRestart(unit === 'etcd' ? [] : ['--unit', unit], settings)],
+    changeWaits: true,
   },
   kubeadm: {
     stop: (pod) => ({ commands: stopPods(pod), answer: PODS_GONE }),
     start: (pod) => unparkPods(pod),
-    // The kubelet keeps the pod running, so either an unfinished restore has moved the manifest away or the kubelet is unhealthy.
-    revive: (pod) => [`test -e ${MANIFESTS}/${pod}.yaml || ${unparkPods(pod).join()}`, 'systemctl restart kubelet'],
-    restart: (pod) => [...parkPods(pod), ...unparkPods(pod)],
+    // A manifest that was moved out stays there, because a recovery may hold it.
+    revive: () => ['systemctl restart kubelet'],
+    restart: (pod) => [restartPod(pod, [])],
     log: () => POD_LOG,
-    change: (settings, { unit = 'etcd' }) => changeManifest(settings, unit),
+    change: (settings, { unit = 'etcd' }) => [restartPod(unit, settings)],
+    changeWaits: true,
     // kubeadm regenerates the manifest from its own configuration (ClusterConfiguration).
     keepChange: {
       title: 'add the settings to `etcd.local.extraArgs` too, or the next `kubeadm upgrade` removes them',
       where: 'a control plane node with kubectl',
       commands: ['kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system edit configmap kubeadm-config'],
     },
-    settle: 'wait 30 seconds for the kubelet, and ',
     certificates: KUBEADM_CERTIFICATES,
-    // kubeadm's packages do not depend on crictl. Without it, the prefix is empty, and the etcdctl of the host runs.
-    etcdctl: localEtcdctl(KUBEADM_CERTIFICATES, `$(command -v crictl >/dev/null && echo ${execInPod('crictl')})`),
     install: (release) => `have kubeadm run an image of etcd ${release} (\`etcd.local.imageTag\`)`,
     files: etcdFiles(KUBEADM_PKI, `${MANIFESTS}/etcd.yaml`),
   },

@@ -9,7 +9,7 @@ import { isAnyOnThisHost, isForeign, type Match, matchInstances, type WantedClus
 import type { Directories, EtcdInstance, Launch } from './instances/types.ts';
 import type { Platform } from './platform-table.ts';
 import type { RancherNode } from './rancher-node.ts';
-import { configFileOf, type SettingsFile } from './settings.ts';
+import { configFileOf } from './settings.ts';
 
 /** How one member runs. */
 export interface MemberSetup {
@@ -20,8 +20,6 @@ export interface MemberSetup {
   /** The systemd unit without `.service`, the name of a static pod manifest or container, or `NAMESPACE/NAME` of a StatefulSet. */
   readonly unit?: string | undefined;
   readonly manifest?: string | undefined;
-  /** The files of the unit, in override order. */
-  readonly files?: readonly SettingsFile[] | undefined;
   /** On systemd, the file besides the unit that contains etcd settings. */
   readonly settings?: string | undefined;
   /** How most settings are written. Undefined means as flags. */
@@ -212,7 +210,6 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
     member,
     unit,
     manifest,
-    files,
     unknown,
     ...(platform === 'systemd' && next !== undefined ? { settings: settings && `/${settings.path}`, form: formOf(next) } : {}),
     ...(hasDirectories ? { dataDir, walDir, inside: isMapped ? inside : undefined } : {}),

@@ -1,62 +1,54 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { PARKED, parkPods, stopPods } from './static-pods.ts';
+import { heldPathOf, stopPods } from './static-pods.ts';
 
-const FLAG = '--listen-peer-urls=https://[fd00::1]:2380';
+const FLAG = `--listen-peer-urls=https://[fd00::1]:2380,https://pod-${process.pid}.test:2380`;
 
-/** Runs the wait with a deadline of zero, on a process table with these command lines. */
-function waitForEtcd(manifest: string, ...processes: readonly (readonly string[])[]): { status: number | null; stderr: string } {
+async function start(arg: string, prelude = ''): Promise<ChildProcess> {
+  const child = spawn('sh', ['-c', `${prelude}echo; read -r line`, 'sh', arg]);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  return child;
+}
+
+/** Runs the commands after the restart of the kubelet. */
+async function stop(manifest: string, seconds = 180): Promise<{ code: unknown; output: string }> {
   const root = mkdtempSync(join(tmpdir(), 'warden-pods-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   writeFileSync(join(root, 'etcd.yaml'), manifest);
-  for (const [pid, args] of processes.entries()) {
-    mkdirSync(join(root, String(pid)));
-    writeFileSync(join(root, String(pid), 'cmdline'), `${args.join('\0')}\0`);
-  }
-  const line = parkPods('etcd').at(-1)!.replace(PARKED, root).replace('/proc', root).replace('+ 180', '+ 0');
-  return spawnSync('sh', ['-c', line], { encoding: 'utf8' });
+  const script = stopPods('etcd')
+    .slice(2)
+    .join('\n')
+    .replace(heldPathOf('etcd'), join(root, 'etcd.yaml'))
+    .replace('timeout 180', `timeout ${seconds}`);
+  // On standard input, the script itself is in no command line.
+  const shell = spawn('sh');
+  shell.stdin.end(`exec 2>&1\n${script}`);
+  const [[code], output] = await Promise.all([once(shell, 'exit'), text(shell.stdout)]);
+  return { code, output };
 }
 
 test.each([`    - ${FLAG}\n`, `    - "${FLAG}"\r\n`, `    - exec etcd ${FLAG} --name=a\n`])(
-  'the wait for a pod with %j ignores other processes, and fails at its deadline',
-  (manifest) => {
-    const others = [
-      ['/usr/bin/etcd', '--listen-peer-urls=http://localhost:12380'],
-      ['grep', FLAG],
-    ];
-    expect(waitForEtcd(manifest, ...others).status).toBe(0);
-    expect(waitForEtcd(manifest, ...others, ['etcd', '--name=a', FLAG])).toMatchObject({
-      status: 1,
-      stderr: expect.stringContaining('etcd is still running'),
-    });
+  'only the process with exactly the flag of %j is stopped',
+  async (manifest) => {
+    const [own, other] = await Promise.all([start(FLAG), start(`${FLAG}1`)]);
+    expect(await stop(manifest)).toEqual({ code: 0, output: '' });
+    expect([own.signalCode, other.signalCode]).toEqual(['SIGTERM', null]);
   },
 );
 
-test('without the flag in the manifest, the wait is for every etcd', () => {
-  expect(waitForEtcd('', ['/usr/local/bin/etcd']).status).toBe(1);
-  expect(waitForEtcd('', ['etcd-warden', 'run'], ['vi', 'etcd']).status).toBe(0);
+test('a process that does not exit fails the commands at their deadline', async () => {
+  const { pid } = await start(FLAG, 'trap "" TERM; ');
+  expect(await stop(`- ${FLAG}\n`, 0.1)).toEqual({ code: 1, output: `${pid} is still running\n` });
 });
 
-test('a pod is stopped without the kubelet by its exact flag, and a manifest without that flag stops nothing', async () => {
-  const root = mkdtempSync(join(tmpdir(), 'warden-pods-'));
-  const flag = `--listen-peer-urls=https://pod-${process.pid}.test:2380`;
-  const start = (arg: string) => spawn('sh', ['-c', 'read -r line', 'sh', arg]);
-  const [own, other] = [start(flag), start(`${flag}1`)];
-  onTestFinished(() => {
-    for (const child of [own, other]) child.kill('SIGKILL');
-    rmSync(root, { recursive: true });
-  });
-  await Promise.all([once(own, 'spawn'), once(other, 'spawn')]);
-  const terminate = (manifest: string): number | null => {
-    writeFileSync(join(root, 'etcd.yaml'), manifest);
-    return spawnSync('sh', ['-ec', stopPods('etcd').at(-2)!.replace(PARKED, root)]).status;
-  };
-  expect([terminate(''), terminate(`- ${flag}\n`)]).toEqual([0, 0]);
-  expect(await once(own, 'exit')).toEqual([null, 'SIGTERM']);
-  other.stdin.end('still running\n');
-  expect(await once(other, 'exit')).toEqual([0, null]);
+test('a manifest without that flag stops nothing, and says so', async () => {
+  const child = await start('');
+  expect((await stop('')).output).toContain('stop the pods manually');
+  expect(child.signalCode).toBeNull();
 });

@@ -2,12 +2,12 @@
  * Commands for kubeadm static pods. The kubelet runs a pod for every file in its directory, including copies and
  * partially written files.
  */
+import { basename, dirname, isAbsolute, join } from 'node:path';
 import { command } from '../util/quote.ts';
-import type { NewSetting } from './settings.ts';
-import { waitForApiServer, waitUntil } from './wait-commands.ts';
+import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
-/** This is outside `manifests`, because some kubelets also read its subdirectories. */
+/** The restore plans of earlier releases have moved manifests here. */
 export const PARKED = '/etc/kubernetes/manifests.before-restore';
 
 /** A manifest has this suffix, one directory up, while its pod is stopped. */
@@ -16,8 +16,8 @@ export const HELD = '.held-by-etcd-warden';
 /** The kubelet writes one file per start of the container. */
 export const POD_LOG = 'cat "$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)"';
 
-/** The expected output of {@link parkPods}. */
-export const PODS_GONE = 'nothing; the last commands wait until the processes have exited';
+/** The expected output of {@link stopPods}. */
+export const PODS_GONE = 'nothing; the last command waits until the processes have exited';
 
 /** For each pod, a flag whose value distinguishes its process from others of the same name, such as a second etcd. */
 export const IDENTIFYING_FLAGS = {
@@ -35,49 +35,36 @@ function binaryOf(pod: string): keyof typeof IDENTIFYING_FLAGS {
   return Object.hasOwn(IDENTIFYING_FLAGS, pod) ? (pod as keyof typeof IDENTIFYING_FLAGS) : 'etcd';
 }
 
-function printFlag(pod: string): string {
-  return `grep -om1 -e '--${IDENTIFYING_FLAGS[binaryOf(pod)]}=[][[:alnum:]:/.,_-]*' ${PARKED}/${pod}.yaml`;
+/** @param pod the name of a kubeadm manifest without `.yaml`, or the absolute path of any manifest */
+export function manifestOf(pod: string): string {
+  return isAbsolute(pod) ? pod : join(MANIFESTS, `${pod}.yaml`);
+}
+
+/** Returns where the manifest is while its pod is stopped. Some kubelets also read the subdirectories of their directory. */
+export function heldPathOf(pod: string): string {
+  const manifest = manifestOf(pod);
+  return join(dirname(dirname(manifest)), `${basename(manifest)}${HELD}`);
 }
 
 /**
- * Reads /proc, because a node may have neither crictl nor pgrep. If the manifest lacks the flag, the pattern is empty,
- * and every process of that name counts.
- */
-function waitForExit(pod: string): string {
-  const processes = `grep -las '^[[:graph:]]*${binaryOf(pod)}[^[:graph:]]' /proc/[0-9]*/cmdline`;
-  return waitUntil(
-    `! grep -qasFe "$(${printFlag(pod)})" /dev/null $(${processes})`,
-    STOP_TIMEOUT_SECONDS,
-    `${pod} is still running; check that the kubelet is running`,
-  );
-}
-
-/** Signals only processes in the host's network that have exactly the identifying flag of one of the manifests. */
-function terminate(pods: readonly string[]): string {
-  const processes = `(${pods.map(printFlag).join('; ')}) | grep -lsxzFf - /proc/[0-9]*/cmdline`;
-  return `for pid in $( ${processes} | cut -d/ -f3); do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || kill $pid || true; done`;
-}
-
-/**
- * Like {@link parkPods}, but also works without an API server. A kubelet that has not reached one since its start stops
- * no pod, and does not start an edited one in its place (`deletePod` in pkg/kubelet/kubelet.go). After a restart it has
- * forgotten the pods, and so cannot restart a crashing container either. The pause covers one that was just starting.
+ * The manual form of `service/static-pods.ts`, for hosts without etcd-warden. After a restart the kubelet has forgotten
+ * the pods, and the pause covers a container that was just starting. A node may have neither crictl nor pgrep.
  */
 export function stopPods(...pods: readonly string[]): string[] {
-  return [...moveOut(pods), 'systemctl restart kubelet && sleep 3', terminate(pods), ...pods.map(waitForExit)];
-}
-
-function moveOut(pods: readonly string[]): string[] {
-  return [`mkdir -p -m 0700 ${PARKED}`, ...pods.map((pod) => `mv ${MANIFESTS}/${pod}.yaml ${PARKED}/`)];
-}
-
-/** Moves the pod manifests away and waits until the processes have exited. */
-export function parkPods(...pods: readonly string[]): string[] {
-  return [...moveOut(pods), ...pods.map(waitForExit)];
+  const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
+  const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
+  return [
+    ...pods.map((pod) => command('mv', manifestOf(pod), heldPathOf(pod))),
+    'systemctl restart kubelet && sleep 3',
+    `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
+    'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
+    'for pid in $pids; do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || kill $pid || true; done',
+    `for pid in $pids; do timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done" || { echo "$pid is still running"; false; }; done`,
+  ];
 }
 
 export function unparkPods(...pods: readonly string[]): string[] {
-  return pods.map((pod) => `mv ${PARKED}/${pod}.yaml ${MANIFESTS}/`);
+  return pods.map((pod) => command('mv', heldPathOf(pod), manifestOf(pod)));
 }
 
 export function stopApiServers(): string[] {
@@ -88,17 +75,7 @@ export function stopApiServers(): string[] {
 export function startApiServers(): string[] {
   return [
     ...unparkPods('kube-apiserver'),
-    `if command -v kubectl >/dev/null; then ${waitForApiServer('kubectl --kubeconfig /etc/kubernetes/admin.conf')}; else echo 'no kubectl on this host: check the API server from another host'; fi`,
+    `! type kubectl || ${waitForApiServer('kubectl --kubeconfig /etc/kubernetes/admin.conf')}`,
     ...unparkPods('kube-controller-manager', 'kube-scheduler'),
   ];
-}
-
-export function changeManifest(settings: readonly NewSetting[], pod: string): string[] {
-  const edits = settings.flatMap(({ flag, value }) => [
-    '-e',
-    `/^ *- --${flag}=/d`,
-    '-e',
-    String.raw`s/^( *)- etcd$/&\n\1- --${flag}=${value}/`,
-  ]);
-  return [...parkPods(pod), command('sed', '-i', '-E', ...edits, `${PARKED}/${pod}.yaml`), ...unparkPods(pod)];
 }

@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
+import { warden } from '../support/nodes/recovery.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 
@@ -80,5 +81,16 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
       timeoutMs: 480_000,
     });
     expect(output).toContain(`${node.name} was replaced`);
+  });
+
+  test('restart a member with a new setting, and take back one with which its pod crashes', async () => {
+    const node = cluster.nodes[1];
+    const manifest = '/etc/kubernetes/manifests/etcd.yaml';
+    expect(await node.sh('etcd-warden member restart --set quota-backend-bytes=4294967296', { timeoutMs: 480_000 })).toContain(
+      'has caught up',
+    );
+    const { code, output } = await warden(node, ['member', 'restart', '--set', 'no-such-flag=1']);
+    expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(/not defined: -no-such-flag.*were put back/) });
+    expect(await node.sh(`grep -e quota -e no-such ${manifest}`)).toBe('    - --quota-backend-bytes=4294967296\n');
   });
 });

@@ -24,7 +24,7 @@ const HARMLESS = [
   /check for v2 data with etcdutl /,
   /all steps use the current kubectl /,
   /a mount point hides /,
-  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|directory|MANIFESTS|PARKED)\}/,
+  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|directory)\}/,
   /mkdir -p \$\{directory\}/,
   /mount (?:that|the) disk /,
   // Both values are quoted in the preceding lines of the source.

@@ -50,3 +50,20 @@ test('the same step on several hosts has one number', () => {
 
 2. start it`);
 });
+
+test('members with the same problem share one step, and a member with other commands keeps its own', () => {
+  const start = (name: string, unit = 'etcd') => ({
+    title: `start member ${name}`,
+    why: `${name} is down`,
+    where: `${name} (h)`,
+    commands: [`systemctl start ${unit}`],
+  });
+  expect(render(stepsText([start('m1'), start('m2'), start('m3', 'other')]), 80).match(/^\d.*|.*is down|systemctl.*/gm)).toEqual([
+    '1. start members m1, m2, on m1 (h), m2 (h)',
+    '   m1 is down; m2 is down',
+    'systemctl start etcd',
+    '2. start member m3, on m3 (h)',
+    '   m3 is down',
+    'systemctl start other',
+  ]);
+});

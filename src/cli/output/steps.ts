@@ -1,18 +1,58 @@
 /** Prints steps. Commands are never wrapped, so that they can be copied. */
-import { locationSuffix, type Step } from '../../step.ts';
+import { locationSuffix, memberNameOf, type Step } from '../../step.ts';
 import { indented, render, type Text, verbatim } from './text.ts';
 
 const INDENT = 3;
 
-/** Consecutive steps that have the same title and differ only in their host share a number. */
+/** Consecutive steps that have the same title share a number. If they differ only in their member, they are printed once. */
 export function stepsText(steps: readonly Step[]): Text {
   const groups: Step[][] = [];
-  for (const step of steps) {
+  for (const step of merged(steps)) {
     const last = groups.at(-1);
     if (last?.[0]?.title === step.title && last[0].where !== undefined) last.push(step);
     else groups.push([step]);
   }
   return groups.map((group, index) => groupText(group, index + 1));
+}
+
+function merged(steps: readonly Step[]): Step[] {
+  const runs: Step[][] = [];
+  for (const step of steps) {
+    const last = runs.at(-1);
+    if (step.where !== undefined && last?.[0]?.where !== undefined && keyOf(last[0]) === keyOf(step)) last.push(step);
+    else runs.push([step]);
+  }
+  return runs.map((run) => {
+    const first = run[0]!;
+    if (run.length === 1) return first;
+    const distinct = (texts: readonly (string | undefined)[], separator: string): string =>
+      [...new Set(texts)].filter(Boolean).join(separator);
+    const names = distinct(
+      run.map(({ where }) => memberNameOf(where!)),
+      ', ',
+    );
+    return {
+      ...first,
+      title: titleFor(first, `members ${names}`),
+      where: distinct(
+        run.map(({ where }) => where),
+        ', ',
+      ),
+      why:
+        distinct(
+          run.map(({ why }) => why),
+          '; ',
+        ) || undefined,
+    };
+  });
+}
+
+function titleFor({ title, where = '' }: Step, members: string): string {
+  return `${title} `.replace(`member ${memberNameOf(where)} `, () => `${members} `).trimEnd();
+}
+
+function keyOf(step: Step): string {
+  return JSON.stringify([titleFor(step, ''), step.commands, step.answer, step.notes]);
 }
 
 /** Formats the next steps, surrounded by empty lines. */

@@ -5,7 +5,6 @@ import type { Member } from '../../etcd/types.ts';
 import { moveCommand } from '../../member/replace/step-text.ts';
 import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
-import { waitUntil } from '../../platform/wait-commands.ts';
 import type { Step } from '../../step.ts';
 import type { AdviceFacts } from './types.ts';
 
@@ -34,7 +33,8 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
   const patch = (body: object): string => kubectl('patch', 'statefulset', set, '-p', JSON.stringify(body));
   const recreate = [
     kubectl('delete', 'pod', pod),
-    waitUntil(`${inSidecar(unit, pod, 'etcd-warden --version')} 2>/dev/null`, 600, `the pod ${pod} is not running`),
+    // A workstation may lack `timeout`. If the pod does not start, the next command fails.
+    `for _ in $(seq 600); do ${inSidecar(unit, pod, 'etcd-warden --version')} 2>/dev/null && break; sleep 1; done`,
   ];
   // If any pod is guarded, so is the template from which the pod is recreated.
   const needsPatch = ![sidecar.pod, ...(sidecar.volumes?.values() ?? [])].some(({ kind }) => kind === 'guarded');

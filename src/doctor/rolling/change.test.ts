@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';
@@ -10,11 +10,8 @@ import type { NewSetting } from '../../platform/settings.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { detectHostSetup } from './host-setup.ts';
 
-const FIXTURES = join(import.meta.dirname, '../../../test/fixtures');
 const QUOTA = { flag: 'quota-backend-bytes', value: '4294967296' };
 const COMPACTION = { flag: 'auto-compaction-retention', value: '1h' };
-const UNIT = 'lib/systemd/system/etcd.service';
-const ENVIRONMENT = 'etc/default/etcd';
 
 let root: string;
 beforeEach(async () => {
@@ -56,75 +53,16 @@ function applyEdits(commands: readonly string[]): string[] {
   return commands.filter((line) => !edits.test(line));
 }
 
-describe('a setting of a systemd unit', () => {
-  test('goes to its environment file, once', async () => {
-    await file(UNIT, '[Service]\nEnvironmentFile=-/etc/default/%p\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n');
-    await file(ENVIRONMENT, '# ETCD_QUOTA_BACKEND_BYTES=1\nETCD_QUOTA_BACKEND_BYTES="2"\nETCD_NAME=m1');
-    for (let time = 0; time < 2; time += 1)
-      expect(applyEdits(changeCommands(await detectHost('systemd'), [QUOTA, COMPACTION]))).toEqual(['systemctl restart etcd']);
-    expect(await text(ENVIRONMENT)).toBe(
-      '# ETCD_QUOTA_BACKEND_BYTES=1\nETCD_NAME=m1\nETCD_QUOTA_BACKEND_BYTES=4294967296\nETCD_AUTO_COMPACTION_RETENTION=1h\n',
-    );
-  });
-
-  test('stays a flag in a copy of the packaged unit, because etcd rejects a flag together with its environment variable', async () => {
-    const unit = (flag: string): string => `[Service]\nEnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/etcd --name m1 ${flag}\n`;
-    await file(UNIT, unit('--quota-backend-bytes 2147483648'));
-    await file(ENVIRONMENT, 'ETCD_NAME=m1\n');
-    await mkdir(join(root, 'etc/systemd/system'), { recursive: true });
-    expect(applyEdits(changeCommands(await detectHost('systemd'), [QUOTA]))).toEqual(['systemctl daemon-reload', 'systemctl restart etcd']);
-    expect(await text('etc/systemd/system/etcd.service')).toBe(unit('--quota-backend-bytes=4294967296'));
-    expect(await text(UNIT)).toContain('2147483648');
-  });
-
-  test('stays a flag in the arguments of an environment file', async () => {
-    await file(UNIT, '[Service]\nEnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n');
-    await file(ENVIRONMENT, 'DAEMON_ARGS="--name m1 --quota-backend-bytes=1"\n');
-    expect(applyEdits(changeCommands(await detectHost('systemd'), [QUOTA]))).toEqual(['systemctl restart etcd']);
-    expect(await text(ENVIRONMENT)).toBe('DAEMON_ARGS="--name m1 --quota-backend-bytes=4294967296"\n');
-  });
-
-  test('goes to the configuration file, because etcd then ignores all other sources', async () => {
-    await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --config-file /etc/etcd/etcd.conf.yml\n');
-    await file('etc/etcd/etcd.conf.yml', 'name: m1\nquota-backend-bytes: 0\npeer-transport-security:\n  auto-tls: true');
-    expect(applyEdits(changeCommands(await detectHost('systemd'), [QUOTA]))).toEqual(['systemctl restart etcd']);
-    expect(await text('etc/etcd/etcd.conf.yml')).toBe(
-      'name: m1\npeer-transport-security:\n  auto-tls: true\nquota-backend-bytes: 4294967296\n',
-    );
-  });
-
-  test('changes an environment variable of the unit, or adds one in a drop-in', async () => {
-    await file('etc/systemd/system/etcd.service', '[Service]\nEnvironment="ETCD_QUOTA_BACKEND_BYTES=1"\nExecStart=/usr/bin/etcd\n');
-    expect(applyEdits(changeCommands(await detectHost('systemd'), [QUOTA, COMPACTION]))).toEqual([
-      'systemctl daemon-reload',
-      'systemctl restart etcd',
-    ]);
-    expect(await text('etc/systemd/system/etcd.service')).toContain('Environment="ETCD_QUOTA_BACKEND_BYTES=4294967296"\n');
-    expect(await text('etc/systemd/system/etcd.service.d/auto-compaction-retention.conf')).toBe(
-      '[Service]\nEnvironment=ETCD_AUTO_COMPACTION_RETENTION=1h\n',
-    );
-  });
-
-  test('is edited manually if the value is on a separate line', async () => {
-    await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --quota-backend-bytes \\\n  1\n');
-    expect(changeCommands(await detectHost('systemd'), [QUOTA])[0]).toBe('systemctl edit --full etcd');
-  });
+test.each([
+  [{ platform: 'systemd', unit: 'etcd' }, ''],
+  [{ platform: 'systemd', unit: 'etcd-events' }, ' --unit etcd-events'],
+  [{ platform: 'kubeadm' }, ''],
+  [{ platform: 'kubeadm', unit: 'events' }, ' --static-pod /etc/kubernetes/manifests/events.yaml'],
+] as const)('on %j, one command changes the settings and restarts etcd', (host, flags) => {
+  expect(changeCommands(host, [QUOTA, COMPACTION])).toEqual([
+    `etcd-warden member restart${flags} --set quota-backend-bytes=4294967296 --set auto-compaction-retention=1h`,
+  ]);
 });
-
-test.each(['v1.31.14/etcd', 'v1.37.2/etcd-joined'])(
-  "the kubeadm manifest %s is edited outside the kubelet's manifest directory",
-  async (name) => {
-    const before = await readFile(join(FIXTURES, `kubeadm-${name}.yaml`), 'utf8');
-    await file('etc/kubernetes/manifests/etcd.yaml', before);
-    for (let time = 0; time < 2; time += 1) {
-      const commands = changeCommands(await detectHost('kubeadm'), [QUOTA]);
-      expect(commands.findIndex((line) => line.startsWith('sed'))).toBeGreaterThan(commands.findIndex((line) => line.includes('until')));
-      applyEdits(commands);
-    }
-    const after = await text('etc/kubernetes/manifests/etcd.yaml');
-    expect(after).toBe(before.replace('    - etcd\n', '    - etcd\n    - --quota-backend-bytes=4294967296\n'));
-  },
-);
 
 test.each([
   ['rke2', 'rke2-server'],

@@ -11,10 +11,8 @@ import type { CheckContext } from '../types.ts';
  * @throws only when the signal aborts
  */
 export async function detectHostSetup(checkContext: Pick<CheckContext, 'cluster' | 'view' | 'context'>, root = '/'): Promise<MemberHost> {
-  const { platform = 'plain', openshift, unit, files } = (await detectMemberPlatform(checkContext, root)) ?? {};
-  return openshift === true
-    ? { platform: 'openshift' }
-    : { platform, ...(unit === undefined ? {} : { unit }), ...(files === undefined ? {} : { files }) };
+  const { platform = 'plain', openshift, unit } = (await detectMemberPlatform(checkContext, root)) ?? {};
+  return openshift === true ? { platform: 'openshift' } : { platform, ...(unit === undefined ? {} : { unit }) };
 }
 
 /**

@@ -10,7 +10,7 @@ const QUOTA = [{ flag: 'quota-backend-bytes', value: '4294967296' }];
 
 function steps(part: Partial<Omit<RollingPlan, 'host'>> & { readonly on?: MemberHost['platform'] } = {}) {
   const { on = 'plain', ...changes } = part;
-  const host: MemberHost = on === 'systemd' ? { platform: on, unit: 'etcd', files: [] } : { platform: on };
+  const host: MemberHost = on === 'systemd' ? { platform: on, unit: 'etcd' } : { platform: on };
   const cluster = clusterConfig();
   const context = { config: daemonConfig('/state', [cluster]) } as JobContext;
   return rollingSteps({ cluster, context, view: THREE, host, rounds: [QUOTA], ...changes });
@@ -70,15 +70,19 @@ describe('a rolling change', () => {
 
   test("transfers leadership with the platform's certificates", () => {
     const move = (on: MemberHost['platform']) => steps({ on }).find(({ title }) => title.startsWith('transfer'));
-    expect(move('systemd')).toEqual({
+    expect(move('docker')).toEqual({
       title: 'transfer leadership to m2',
       commands: ['etcdctl --endpoints=http://10.0.0.1:2379 move-leader 2'],
     });
-    expect(move('kubeadm')!.commands).toEqual([
-      "$(command -v crictl >/dev/null && echo crictl exec $(crictl ps -q --name '^etcd$')) etcdctl --endpoints=https://127.0.0.1:2379 --cacert=/etc/kubernetes/pki/etcd/ca.crt --cert=/etc/kubernetes/pki/etcd/healthcheck-client.crt --key=/etc/kubernetes/pki/etcd/healthcheck-client.key move-leader 2",
-    ]);
     expect(move('rke2')!.commands[0]).toContain('--cert=/var/lib/rancher/rke2/server/tls/etcd/server-client.crt');
     expect(move('k3s')).toMatchObject({ where: 'm1 (10.0.0.1)', commands: [expect.stringMatching(/^etcdctl .*\/k3s\/.* move-leader 2$/)] });
+  });
+
+  test('needs only `member restart` on each member, the leader last, where that command works', () => {
+    const commands = ['etcd-warden member restart --set quota-backend-bytes=4294967296 --endpoints http://127.0.0.1:2379'];
+    expect(steps({ on: 'systemd' })).toMatchObject(['m2', 'm3', 'm1'].map((name) => ({ where: expect.stringContaining(name), commands })));
+    const [alone] = steps({ on: 'systemd', view: clusterViewOf([memberView(1n)]) });
+    expect(alone).toMatchObject({ title: expect.stringContaining('accepts no writes'), commands: [expect.stringContaining(' --yes')] });
   });
 
   test('also changes what kubeadm writes at its next upgrade', () => {

@@ -10,7 +10,7 @@ import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.t
 import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { CheckContext } from '../types.ts';
-import { etcdctlCommand, locationOf, wardenCommand, type CommandTarget } from './command-builders.ts';
+import { commandBuildersOf, etcdctlCommand, locationOf, wardenCommand, type CommandTarget } from './command-builders.ts';
 
 export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {
   readonly host: MemberHost;
@@ -19,7 +19,7 @@ export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {
 
 export function rollingSteps(plan: RollingPlan): Step[] {
   const { host, view } = plan;
-  const { changeAll, change, keepChange } = PLATFORM_TABLE[host.platform];
+  const { changeAll, change, changeWaits = false, keepChange } = PLATFORM_TABLE[host.platform];
   const rounds = plan.rounds.filter(({ length }) => length > 0);
   if (rounds.length === 0) return [];
   if (changeAll !== undefined) return changeAll(rounds, host);
@@ -28,12 +28,13 @@ export function rollingSteps(plan: RollingPlan): Step[] {
   for (const settings of rounds) {
     if (change === undefined) steps.push(settingsStep(settings));
     for (const member of inOrder(view.members, leader)) {
-      const successor = member === leader ? successorOf(member, view.members) : undefined;
+      // etcd hands over its leadership when it gets SIGTERM.
+      const successor = member === leader && !changeWaits ? successorOf(member, view.members) : undefined;
       if (successor !== undefined) {
         steps.push(transferLeadershipStep(member, successor, plan));
         leader = successor;
       }
-      steps.push(changeStep(member, settings, plan), checkStep(plan));
+      steps.push(changeStep(member, settings, plan), ...(changeWaits ? [] : [checkStep(plan)]));
     }
   }
   return keepChange === undefined ? steps : [...steps, keepChange];
@@ -50,14 +51,18 @@ function successorOf(leader: Member, members: readonly Member[]): Member | undef
   return voters.find(({ readMs }) => readMs !== undefined) ?? voters[0];
 }
 
-function changeStep(member: Member, settings: readonly NewSetting[], { host, view }: RollingPlan): Step {
-  const { change } = PLATFORM_TABLE[host.platform];
+function changeStep(member: Member, settings: readonly NewSetting[], plan: RollingPlan): Step {
+  const { host, view } = plan;
+  const { change, changeWaits = false } = PLATFORM_TABLE[host.platform];
   const what = change === undefined ? 'restart etcd with these settings' : `set ${assignments(settings)} and restart etcd`;
   const stops = view.voters <= 2 && !member.learner;
+  const inTurn = changeWaits && view.members.length > 1 ? ', one member at a time' : '';
+  // The title has the warning that the command would ask about.
+  const complete = (line: string): string => commandBuildersOf(plan).complete(changeWaits && stops ? `${line} --yes` : line);
   return {
-    title: stops ? `${what}; the cluster accepts no writes until it is back` : what,
+    title: `${what}${inTurn}${stops ? '; the cluster accepts no writes until it is back' : ''}`,
     where: locationOf(member),
-    commands: change?.(settings, host) ?? [],
+    commands: change?.(settings, host).map(complete) ?? [],
   };
 }
 

@@ -16,24 +16,73 @@ import { SEPARATE_HINT } from '../cluster/separate-clusters.ts';
 
 /**
  * `refuse` fails the operation, and `continue` proceeds without the lock. A backup must not fail because etcd cannot
- * grant the lock, and `member replace` must work while members are broken.
+ * grant the lock, `member replace` must work while members are broken, and `member restart` also raises a full quota.
  */
 const POLICIES = {
   // Another process holds the lock. `outlive`: wait until the holder renews its lease, then refuse; the lease of a dead
   // process expires instead. `wait`: refuse after ten minutes.
-  busy: { backup: 'outlive', proof: 'outlive', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'wait' },
+  busy: {
+    backup: 'outlive',
+    proof: 'outlive',
+    maintenance: 'refuse',
+    memberChange: 'refuse',
+    memberReplace: 'wait',
+    memberRestart: 'wait',
+  },
   // NOSPACE is active, so etcd grants no leases. `elected`: if there is an active daemon, only that daemon continues,
   // because it runs the NOSPACE recovery.
-  noSpace: { backup: 'continue', proof: 'continue', maintenance: 'elected', memberChange: 'elected', memberReplace: 'elected' },
+  noSpace: {
+    backup: 'continue',
+    proof: 'continue',
+    maintenance: 'elected',
+    memberChange: 'elected',
+    memberReplace: 'elected',
+    memberRestart: 'continue',
+  },
   // CORRUPT is active, so etcd grants no leases. No daemon recovers from this alarm.
-  corrupt: { backup: 'continue', proof: 'continue', maintenance: 'continue', memberChange: 'continue', memberReplace: 'continue' },
+  corrupt: {
+    backup: 'continue',
+    proof: 'continue',
+    maintenance: 'continue',
+    memberChange: 'continue',
+    memberReplace: 'continue',
+    memberRestart: 'continue',
+  },
   // Quorum is lost, the request timed out, or another error occurred.
-  noResponse: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
-  noPermission: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'refuse' },
+  noResponse: {
+    backup: 'continue',
+    proof: 'continue',
+    maintenance: 'refuse',
+    memberChange: 'refuse',
+    memberReplace: 'continue',
+    memberRestart: 'continue',
+  },
+  noPermission: {
+    backup: 'continue',
+    proof: 'continue',
+    maintenance: 'refuse',
+    memberChange: 'refuse',
+    memberReplace: 'refuse',
+    memberRestart: 'continue',
+  },
   // The endpoints belong to different clusters, or to a different cluster than before.
-  otherCluster: { backup: 'refuse', proof: 'refuse', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+  otherCluster: {
+    backup: 'refuse',
+    proof: 'refuse',
+    maintenance: 'refuse',
+    memberChange: 'refuse',
+    memberReplace: 'continue',
+    memberRestart: 'continue',
+  },
   // Another process acquired the lock during the operation. `stop`: abort the operation. `refuse`: `confirm` refuses the next step.
-  lost: { backup: 'stop', proof: 'stop', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+  lost: {
+    backup: 'stop',
+    proof: 'stop',
+    maintenance: 'refuse',
+    memberChange: 'refuse',
+    memberReplace: 'continue',
+    memberRestart: 'continue',
+  },
 } as const;
 
 const LOCK_WAIT_TIMEOUT_MS = 10 * 60_000;

@@ -1,10 +1,8 @@
 /** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { exists, keepCopy } from '../../local-data/files.ts';
-import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
+import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
-import { HELD } from '../../platform/static-pods.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -215,16 +213,16 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
 
 /** @returns notes about the changed files */
 async function configure(settings: JoinSettings, manager: LocalService, { context: { signal }, now }: StepContext): Promise<string[]> {
-  const copies: string[] = [];
-  const keepBeside = async (path: string): Promise<void> => {
-    if (await exists(path)) copies.push(await keepCopy(path, `${path.replace(HELD, '')}.replaced-${stampOf(now())}`));
-  };
+  const copies: (string | undefined)[] = [];
+  const keep = async (path: string): Promise<unknown> => copies.push(await keepBeside(path, now()));
   try {
     const changes = membershipChanges(settings.peerUrls, settings.initialCluster, await manager.readLaunch(signal));
     await tryEdits(manager, changes, signal);
-    const paths = await applyEdits(manager, changes, manager.keepOriginal ?? keepBeside, signal);
+    const paths = await applyEdits(manager, changes, manager.keepOriginal ?? keep, signal);
     const set = changes.map(({ flag }) => flag).join(', ');
-    return paths.length === 0 ? [] : [`changed ${set} in ${paths.join(', ')}`, ...copies.map((copy) => `the old file is ${copy}`)];
+    return paths.length === 0
+      ? []
+      : [`changed ${set} in ${paths.join(', ')}`, ...copies.filter(Boolean).map((copy) => `the old file is ${copy}`)];
   } catch (error) {
     // The operator is asked next.
     if (manager.allowsManualEdit === true && error instanceof WardenError && error.code === 'refused') return [];

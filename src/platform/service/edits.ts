@@ -1,7 +1,9 @@
 /** Changes the settings of an etcd, whichever service runs it. */
 import { dirname } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { exists, findWriteObstacle, writeEdit } from '../../local-data/files.ts';
+import { exists, findWriteObstacle, keepCopy, writeEdit } from '../../local-data/files.ts';
+import { stampOf } from '../../local-data/moved-away.ts';
+import { HELD } from '../static-pods.ts';
 import type { SettingChange } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
@@ -47,4 +49,9 @@ export async function applyEdits(
   }
   await service.reload?.(signal);
   return edits.map(({ path }) => path);
+}
+
+/** Copies a file that is about to be edited, under a name that no service reads. Returns undefined for a new file. */
+export async function keepBeside(path: string, now: Date): Promise<string | undefined> {
+  return (await exists(path)) ? keepCopy(path, `${path.replace(HELD, '')}.replaced-${stampOf(now)}`) : undefined;
 }

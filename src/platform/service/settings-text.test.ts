@@ -58,6 +58,12 @@ describe('the settings of a unit are changed where they are defined', () => {
     });
   });
 
+  test('in a Boolean flag without a value, which does not take the next word', async () => {
+    const unit = (flag: string): string => unitOf(`ExecStart=/usr/bin/etcd ${flag} --name m1`);
+    const changes = [{ flag: 'enable-pprof', value: 'false' }];
+    expect(await edit({ [UNIT]: unit('--enable-pprof') }, changes)).toEqual({ [UNIT]: unit('--enable-pprof=false') });
+  });
+
   test('in a variable that holds flags', async () => {
     const unit = unitOf('EnvironmentFile=/etc/e', 'ExecStart=/usr/bin/etcd $DAEMON_ARGS');
     const changes = [{ flag: 'force-new-cluster', value: undefined }];

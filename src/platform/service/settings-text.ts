@@ -68,7 +68,8 @@ export function withVariable(text: string, { flag, value }: SettingChange, prefi
 export function withFlag(text: string, { flag, value }: SettingChange): string {
   const written = String.raw`(?:\\"[^"]*\\"|"[^"]*"|'[^']*'|[^\s"'\\]+)`;
   // Go does not take the next word as the value of a Boolean flag.
-  const separator = flag === 'force-new-cluster' ? '=' : String.raw`(?:=|(?:\s|\\\r?\n)+)`;
+  const isBoolean = flag === 'force-new-cluster' || value === 'true' || value === 'false';
+  const separator = isBoolean ? '=' : String.raw`(?:=|(?:\s|\\\r?\n)+(?!-))`;
   const pattern = new RegExp(String.raw`^[ \t]*[#;].*|(?<![\w-])(--?${flag})(?![\w-])(?:${separator}${written})?`, 'gm');
   const replacement = (name: string): string => (value === undefined ? '' : `${name}=${value}`);
   return text.replace(pattern, (all, name: string | undefined) => (name === undefined ? all : replacement(name)));

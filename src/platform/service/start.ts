@@ -6,6 +6,7 @@ import { lastRunOf } from '../../etcd/log/last-run.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
+import { type UsedSettings, valueOf } from '../settings.ts';
 import type { EtcdService } from './types.ts';
 
 /** etcd reads its entire database before it serves. */
@@ -42,8 +43,7 @@ export async function startWatched(service: EtcdService, signal: AbortSignal): P
  * @param url a client URL, which responds only with a quorum, or a peer URL, which responds once the data is loaded
  * @throws WardenError `surprise` with the last error of etcd, or `timeout`
  */
-export async function startAndWait(service: EtcdService, url: string, signal: AbortSignal): Promise<void> {
-  const findFailure = await startWatched(service, signal);
+export async function waitUntilServing(service: EtcdService, url: string, findFailure: StartWatch, signal: AbortSignal): Promise<void> {
   const deadlineMs = performance.now() + START_TIMEOUT_MS;
   while (!(await isServing(url, signal))) {
     const failure = await findFailure(signal);
@@ -57,7 +57,7 @@ export async function startAndWait(service: EtcdService, url: string, signal: Ab
 }
 
 /** An open port proves nothing, because etcd listens before it reads its data. This sends no credentials, and trusts no response. */
-function isServing(url: string, signal: AbortSignal): Promise<boolean> {
+export function isServing(url: string, signal: AbortSignal): Promise<boolean> {
   const { host, port, secure } = parseEndpoint(url, false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const options = { host, port, signal: AbortSignal.any([signal, AbortSignal.timeout(EXIT_POLL_MS)]) };
@@ -67,4 +67,9 @@ function isServing(url: string, signal: AbortSignal): Promise<boolean> {
   socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code.startsWith('ERR_SSL_')));
   socket.once('close', () => resolve(false));
   return promise.finally(() => socket.destroy());
+}
+
+/** The advertised URL may lead through a proxy. */
+export function listenPeerUrlOf(used: UsedSettings): string {
+  return /https?:[^,]+/.exec(valueOf(used, 'listen-peer-urls') ?? '')?.[0] ?? 'http://localhost:2380';
 }

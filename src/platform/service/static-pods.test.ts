@@ -3,10 +3,11 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { heldPathOf } from '../static-pods.ts';
 import { applyEdits, tryEdits } from './edits.ts';
 import { readPodLog } from './pod-log.ts';
 import { membershipChanges } from './settings-text.ts';
-import { heldPathOf, staticPodService } from './static-pods.ts';
+import { staticPodService } from './static-pods.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../test/fixtures');
 const { signal } = new AbortController();

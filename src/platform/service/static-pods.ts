@@ -4,7 +4,7 @@
  * manifests are moved out and the processes are ended. Other pods keep running meanwhile.
  */
 import { readFile } from 'node:fs/promises';
-import { basename, dirname, isAbsolute, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { exists, findWriteObstacle, moveFile } from '../../local-data/files.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
@@ -17,11 +17,13 @@ import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../
 import { listProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
-import { HELD, IDENTIFYING_FLAGS, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
 import { runCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
+
+export { heldPathOf, manifestOf };
 
 export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
@@ -36,17 +38,7 @@ const POLL_MS = 100;
 /** A container without a process has ended if its log has been quiet for this long. An empty log precedes the process. */
 const EXITED_AFTER_MS = { logged: 2_000, empty: 20_000 };
 
-/** @param pod in all of this file, the name of a kubeadm manifest without `.yaml`, or the absolute path of any manifest */
-export function manifestOf(pod: string): string {
-  return isAbsolute(pod) ? pod : join(MANIFESTS, `${pod}.yaml`);
-}
-
-/** Returns where the manifest is while its pod is stopped. That is the same file system, so a move is a rename. */
-export function heldPathOf(pod: string): string {
-  const manifest = manifestOf(pod);
-  return join(dirname(dirname(manifest)), `${basename(manifest)}${HELD}`);
-}
-
+/** @param pod here and below, as for {@link manifestOf} */
 export async function locateManifest(pod: string): Promise<string | undefined> {
   const manifest = manifestOf(pod);
   const parked = dirname(manifest) === MANIFESTS ? [join(PARKED, basename(manifest))] : [];
@@ -214,6 +206,7 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
       if (failed !== undefined) throw cannotSetError(manifest, failed);
       return text === before ? [] : [{ path, text }];
     },
+    findHold: async () => ((await exists(manifest)) ? undefined : `${manifest} was moved to ${await locateManifest(unit)}`),
     stop,
     async start(signal) {
       // The kubelet would sit out its back-off, which lasts up to five minutes.

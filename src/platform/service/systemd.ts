@@ -42,8 +42,7 @@ export async function isUnitStarted(unit: string, signal: AbortSignal): Promise<
 export function unitService(name: string, environmentFile?: string): EtcdService {
   const unit = fullNameOf(name);
   const holdPath = holdPathOf(unit);
-  const systemctl = async (verb: string, signal: AbortSignal, ...flags: string[]): Promise<void> =>
-    void (await runCommand('systemctl', [verb, ...flags, unit], signal));
+  const dependents = new Set<string>();
   // Only root can change or reload a unit. One without a file does not start at boot.
   const isChangeable = async (signal: AbortSignal): Promise<boolean> =>
     isRoot() && Boolean((await readProperties(unit, ['FragmentPath'], signal))['FragmentPath']);
@@ -100,18 +99,20 @@ export function unitService(name: string, environmentFile?: string): EtcdService
     reload,
     hold,
     release,
-    async stop(signal) {
-      await hold(signal);
-      await systemctl('stop', signal);
+    findHold: async () => ((await exists(holdPath)) ? `${holdPath} keeps ${unit} stopped` : undefined),
+    async stop(signal, { isBrief } = { isBrief: false }) {
+      if (!isBrief) await hold(signal);
+      for (const each of await listDependents(unit, signal)) dependents.add(each);
+      await runCommand('systemctl', ['stop', unit], signal);
     },
     async start(signal) {
       await release(signal);
       // systemd would first sit out RestartSec=.
-      if (isAwaitingRestart(await readProperties(unit, ['SubState'], signal))) await systemctl('stop', signal);
+      if (isAwaitingRestart(await readProperties(unit, ['SubState'], signal))) await runCommand('systemctl', ['stop', unit], signal);
       // This also resets NRestarts.
       await runCommand('systemctl', ['reset-failed', unit], signal, [1, 5]);
       // Do not wait: etcd notifies systemd that it is ready only after it has joined.
-      await systemctl('start', signal, '--no-block');
+      await runCommand('systemctl', ['start', '--no-block', unit, ...dependents], signal);
     },
     async findExit(_, signal) {
       const shown = await readProperties(unit, ['SubState', 'NRestarts', 'Job', 'Result', 'ExecMainStatus'], signal);

@@ -28,11 +28,13 @@ export interface EtcdService {
   createDirectories?(paths: DataPaths, signal: AbortSignal): Promise<void>;
   /** Keeps a stopped etcd from starting at the next boot. Missing if every stop has that effect. */
   hold?(signal: AbortSignal): Promise<void>;
+  /** Returns what keeps etcd stopped on purpose. */
+  findHold?(): Promise<string | undefined>;
   /** Ends the hold, without starting etcd. */
   release?(signal: AbortSignal): Promise<void>;
-  /** Holds etcd, and returns when its process has exited. */
-  stop(signal: AbortSignal): Promise<void>;
-  /** Ends the hold. Returns before etcd serves clients. */
+  /** Returns when the process has exited. It also holds etcd, unless the stop is brief. */
+  stop(signal: AbortSignal, options?: { readonly isBrief: boolean }): Promise<void>;
+  /** Ends the hold, and also starts the units that its own `stop` took down. Returns before etcd serves clients. */
   start(signal: AbortSignal): Promise<void>;
   /**
    * Tells whether a start has failed, even if the service manager keeps trying.

@@ -4,11 +4,10 @@ import type { LocalService } from '../../member/replace/local/service-manager.ts
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
 import { runCommand } from '../../platform/service/run-command.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';
-import { startAndWait as startService } from '../../platform/service/start.ts';
+import { listenPeerUrlOf, startWatched, waitUntilServing } from '../../platform/service/start.ts';
 import { findPodsObstacle, startPods, staticPodService, stopControlPlane } from '../../platform/service/static-pods.ts';
 import { holdPathOf, unitService } from '../../platform/service/systemd.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
-import { valueOf } from '../../platform/settings.ts';
 import { type Journal, keepOriginal } from '../journal.ts';
 import type { LocalMember } from './types.ts';
 
@@ -50,8 +49,9 @@ export async function reloadUnits(member: LocalMember, signal: AbortSignal): Pro
 }
 
 /** @throws WardenError with the last error of etcd */
-export function startAndWait(member: LocalMember, url: string, signal: AbortSignal): Promise<void> {
-  return startService(serviceOf(member), url, signal);
+export async function startAndWait(member: LocalMember, url: string, signal: AbortSignal): Promise<void> {
+  const service = serviceOf(member);
+  await waitUntilServing(service, url, await startWatched(service, signal), signal);
 }
 
 /**
@@ -59,9 +59,9 @@ export function startAndWait(member: LocalMember, url: string, signal: AbortSign
  * @returns why it has exited again
  */
 export async function tryStart(member: LocalMember, signal: AbortSignal): Promise<string | undefined> {
-  const listed = valueOf(await serviceOf(member).readLaunch(signal), 'listen-peer-urls')?.split(',');
+  const url = listenPeerUrlOf(await serviceOf(member).readLaunch(signal));
   try {
-    await startAndWait(member, listed?.find((url) => url.startsWith('http')) ?? 'http://localhost:2380', signal);
+    await startAndWait(member, url, signal);
     return undefined;
   } catch (error) {
     if (error instanceof WardenError && error.code === 'surprise') return error.message;

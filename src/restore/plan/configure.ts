@@ -1,5 +1,5 @@
 /** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
-import { PARKED } from '../../platform/static-pods.ts';
+import { heldPathOf } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
 import { assignment, quote } from '../../util/quote.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
@@ -36,11 +36,13 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
   const isShared = ([name, value]: Pair): boolean =>
     members.length > 1 && all.every(({ pairs }) => pairs.some((other) => other[0] === name && other[1] === value));
   const intro = manifest
-    ? `the command prints the current settings in ${PARKED}/${unit}.yaml. Each line below must appear exactly once under \`command\`; keep the other lines. The hostPath of the data volume must be ${[...new Set(members.map(({ dataDir }) => dataDir))].join(' or ')}`
+    ? `the command prints the current settings in ${heldPathOf(unit)}. Each line below must appear exactly once under \`command\`; keep the other lines. The hostPath of the data volume must be ${[...new Set(members.map(({ dataDir }) => dataDir))].join(' or ')}`
     : form === 'file'
       ? 'with a configuration file, etcd ignores environment variables and most flags'
       : 'etcd rejects a setting that is given as both a flag and an environment variable, such as --name and ETCD_NAME';
-  const commands = manifest ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-advertise-peer-urls)=|path: ' ${PARKED}/${unit}.yaml`] : [];
+  const commands = manifest
+    ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-advertise-peer-urls)=|path: ' ${quote(heldPathOf(unit))}`]
+    : [];
   const lines = (heading: string, pairs: readonly Pair[]): string => [heading, ...pairs.map(write)].join('\n');
   const where = settings === undefined ? 'set' : `set in ${settings}, which the systemd unit on this host reads`;
   const first = manifest

@@ -112,7 +112,7 @@ describe('every command on every platform', () => {
     expect(lines.filter((line) => /crictl|pgrep/u.test(line))).toEqual([]);
     const waits = lines.filter((line) => /\b(?:until|while)\b|systemctl (?:re)?start (?:rke2|k3s)/u.test(line));
     expect(waits).not.toEqual([]);
-    expect(waits.filter((line) => !/timed out after|^timeout /u.test(line))).toEqual([]);
+    expect(waits.filter((line) => !/\btimeout \d/u.test(line))).toEqual([]);
   });
 
   test('survives a JSON round trip', () => {
@@ -428,11 +428,12 @@ describe('stopping and starting', () => {
   test('moves static pods out of the manifests directory and waits until their processes have exited', () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual([
-      'mkdir -p -m 0700 /etc/kubernetes/manifests.before-restore',
-      'mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/manifests.before-restore/',
+      'mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
       'systemctl restart kubelet && sleep 3',
+      expect.stringContaining('listen-peer-urls'),
+      expect.stringContaining('/cmdline'),
       expect.stringContaining('kill $pid'),
-      expect.stringContaining('timed out after 180 s: etcd is still running'),
+      expect.stringContaining('timeout 180'),
     ]);
     expect(stepOf(plan, 'stop-clients').title).toBe('stop the API servers');
     expect(stepOf(plan, 'check').commands[0]).toContain('--cacert /etc/kubernetes/pki/etcd/ca.crt');

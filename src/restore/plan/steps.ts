@@ -1,6 +1,6 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
-import { PARKED, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { STAGING_DIR, restoreArgv } from './commands.ts';
@@ -22,7 +22,7 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     check(input, members),
     hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
     ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
-    cleanUp(input, members),
+    cleanUp(members),
   ];
 }
 
@@ -251,7 +251,7 @@ export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, r
   });
 }
 
-function cleanUp({ platform }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+function cleanUp(members: readonly MemberPlan[]): PlanStep {
   const isStaged = members.some(({ fetch }) => fetch.length > 0);
   return step({
     name: 'clean-up',
@@ -265,7 +265,6 @@ function cleanUp({ platform }: PlanInput, members: readonly MemberPlan[]): PlanS
           .map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*')),
       ),
       ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
-      ...(platform === 'kubeadm' ? [`rmdir ${PARKED}`] : []),
     ],
     notes: ['look into each directory first: after a manual move, it may also contain backups or keys'],
   });

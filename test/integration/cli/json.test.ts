@@ -254,6 +254,8 @@ describe('what --json prints', () => {
     await call(MEMBERSHIP, ['member', 'promote', 'm1', ...direct], 0);
     await call('member replace', ['member', 'replace', 'm1', '--dry-run', '--platform', 'plain', ...direct], 14);
     await call('member replace', ['member', 'replace', 'm1', '--platform', 'k3s', ...direct], 14);
+    const { memberId } = await cluster.members[0]!.status();
+    await call('member restart', ['member', 'restart', memberId.toString(16), '--dry-run', ...direct], 14);
     const learner = await cluster.addLearner();
     await learner.kill('SIGKILL');
     await call('member replace', ['member', 'replace', learner.name, '--dry-run', '--platform', 'plain', ...direct], 0);

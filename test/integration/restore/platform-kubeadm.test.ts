@@ -149,10 +149,10 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
       ),
     );
     const step = (name: string): readonly string[] => plan.steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
-    const parked = join(workDir, 'kubernetes/manifests.before-restore');
+    const listParked = (): string[] => readdirSync(join(workDir, 'kubernetes')).filter((name) => name.includes('.held-by-'));
 
     await paste(...step('stop-clients'), ...step('stop-etcd'));
-    expect(readdirSync(parked).toSorted()).toEqual(PODS.map((pod) => `${pod}.yaml`));
+    expect(listParked().toSorted()).toEqual(PODS.map((pod) => `${pod}.yaml.held-by-etcd-warden`));
     expect(kubelet.etcd()?.result()).toBeDefined();
     await paste(...step('restore'));
     expectLines(await paste(...step('configure')), plan);
@@ -165,9 +165,9 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
     expect((await etcdctl('get /registry/namespaces/default --print-value-only')).trim()).toBe('before');
     const { header } = JSON.parse(await etcdctl('get / -w json')) as { header: { revision: number } };
     expect(header.revision).toBeGreaterThan(1_000_000_000);
-    // The step lists the old data directory and the record. The directory of parked manifests must be empty, or rmdir fails.
+    // The step lists the old data directory and the record.
     expect(await paste(...step('clean-up'))).toMatch(/etcd\.before-restore-/u);
-    expect(existsSync(parked)).toBe(false);
+    expect(listParked()).toEqual([]);
   });
 
   function withLog(error: Error): never {
