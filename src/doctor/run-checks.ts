@@ -18,9 +18,9 @@ import { members } from './checks/members.ts';
 import { loadCatalog, quota } from './checks/quota.ts';
 import { upgrade } from './checks/upgrade.ts';
 import { examineHost, type HostReport } from './host/examine.ts';
-import { deferToCauses } from './host/symptoms.ts';
+import { withHost } from './host/symptoms.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
-import { reportOf, verdictOf, worst } from './report.ts';
+import { verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
 import { storedSource } from './stored-backups.ts';
 import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
@@ -57,6 +57,10 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const stored = storedSource(cluster, context);
   const state: DoctorState = { learned: { ...previousState?.learned } };
   const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs: context.now().getTime() };
+  const examine = async (view: ClusterView | undefined): Promise<HostReport> =>
+    options.checks.includes('host')
+      ? examineHost(cluster, view, async () => (await stored.read())?.catalog, signal)
+      : { causes: [], gaps: [] };
   let maintenance: Promise<MaintenanceReport> | undefined;
   const checkContextOf = (view: ClusterView, samples: CheckContext['samples']): CheckContext => ({
     ...shared,
@@ -67,7 +71,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const finish = async (reports: readonly CheckReport[], host: HostReport, checkContext: CheckContext): Promise<DoctorRun> => ({
     cluster: cluster.name,
     atMs: context.now().getTime(),
-    ...(await withAdvice(withHost(reports, host), checkContext)),
+    ...(await withAdvice(withHost(reports, host, checkContext), checkContext)),
     memory: state,
   });
   try {
@@ -76,8 +80,8 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     signal.throwIfAborted();
     if (view instanceof Error) {
       const checkContext = checkContextOf(emptyView(cluster.name), new Map());
-      const host = await examineHost({ cluster, view: undefined }, signal);
-      return await finish(await checkUnreachableCluster(checkContext, view, checks), host, checkContext);
+      const host = await examine(undefined);
+      return await finish(await checkUnreachableCluster(checkContext, view, checks, host.causes.length > 0), host, checkContext);
     }
     if (upgradeTo !== undefined)
       requireUpgrade(
@@ -87,7 +91,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     const [samples, succession, host] = await Promise.all([
       sampleMetrics(cluster, view, options, context),
       assessRecoveries({ ...shared, view }),
-      examineHost({ cluster, view }, signal),
+      examine(view),
     ]);
     state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
     const checkContext = { ...checkContextOf(view, samples), succession };
@@ -95,14 +99,6 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   } finally {
     await stored.close();
   }
-}
-
-/** The cause comes first. */
-function withHost(reports: readonly CheckReport[], { causes, gaps }: HostReport): readonly CheckReport[] {
-  const measured = causes[0]?.measured ?? gaps[0];
-  if (measured === undefined) return reports;
-  const others = reports.map((report) => ({ ...report, findings: deferToCauses(report.findings, causes) }));
-  return [reportOf('host', { measured, findings: causes, gaps }), ...others];
 }
 
 /** A scheduled run lists the stores only if the advice depends on them. */

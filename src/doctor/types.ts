@@ -10,9 +10,9 @@ import type { MetricsSample, SamplesByMember } from './metrics-sample.ts';
 import type { StoredSource } from './stored-backups.ts';
 import type { SuccessionState } from '../succession/types.ts';
 
-export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
 /** `host` is reported only if this host has a member that does not respond, or an unfinished recovery. */
-export type CheckName = (typeof CHECKS)[number] | 'host';
+export const CHECKS = ['host', 'leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
+export type CheckName = (typeof CHECKS)[number];
 
 /** `unknown` means that the check could not measure what it needs. */
 export type Verdict = 'ok' | 'unknown' | 'warn' | 'bad';

@@ -74,14 +74,20 @@ export async function diagnoseProbeError(
 
 /**
  * @param checkContext a check context with an empty view
+ * @param isKnownDown this host shows that its member is down, whatever the error is
  * @throws the probe error if the cluster may be healthy and only etcd-warden cannot connect to it
  */
-export async function checkUnreachableCluster(checkContext: CheckContext, error: Error, checks: readonly Check[]): Promise<CheckReport[]> {
+export async function checkUnreachableCluster(
+  checkContext: CheckContext,
+  error: Error,
+  checks: readonly Check[],
+  isKnownDown = false,
+): Promise<CheckReport[]> {
   const code = error instanceof WardenError ? error.code : '';
-  if (!isClusterDown(error) && code !== 'tls-failed') throw error;
+  if (!isKnownDown && !isClusterDown(error) && code !== 'tls-failed') throw error;
   const { locksOut, ...certificates } = await checkConfiguredCertificates(checkContext.cluster, checkContext.context);
   // If etcd-warden's own CA or certificate file is wrong, the members may be healthy.
-  if (code === 'tls-failed' && !locksOut) throw error;
+  if (!isKnownDown && code === 'tls-failed' && !locksOut) throw error;
   return Promise.all(
     checks.map(async (check): Promise<CheckReport> => {
       if (check.name === 'certificates') return certificates;

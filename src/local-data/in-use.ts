@@ -36,6 +36,11 @@ export async function identifyProcessUsing(directories: readonly string[], signa
   return description === undefined ? undefined : { description };
 }
 
+/** Leaves out processes that only read the files. */
+export async function findLockHolder(directories: readonly string[]): Promise<UsingProcess | undefined> {
+  return (await findLockHolders((await Promise.all(directories.map(listLockableFiles))).flat())).named;
+}
+
 async function listLockableFiles(directory: string): Promise<readonly string[]> {
   const names = await readdir(directory, { recursive: true }).catch(() => []);
   return names.filter((name) => name === 'db' || name.endsWith('/db') || name.endsWith('.wal')).map((name) => join(directory, name));

@@ -9,7 +9,7 @@ import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { examineHost } from '../../doctor/host/examine.ts';
-import { deferToCauses } from '../../doctor/host/symptoms.ts';
+import { deferToCauses, withPeerFacts } from '../../doctor/host/symptoms.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -59,7 +59,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const isScheduled = hasSchedule(loaded, cluster);
   const [view, host, maintenance, listed, work] = await Promise.all([
     probing.catch(asError),
-    probing.catch(() => undefined).then((probed) => examineHost({ cluster, view: probed }, context.signal)),
+    probing.catch(() => undefined).then((probed) => examineHost(cluster, probed, () => listedBackups, context.signal)),
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog: listedBackups })).catch(asError),
     listing?.catch(asError),
     cluster.coordinate
@@ -105,7 +105,9 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
   const memberFindings =
     view instanceof Error
-      ? await (await import('../../doctor/unreachable-cluster.ts')).diagnoseProbeError(cluster, view, context)
+      ? (await (await import('../../doctor/unreachable-cluster.ts')).diagnoseProbeError(cluster, view, context)).map((finding) =>
+          withPeerFacts(finding, host),
+        )
       : clusterFindings(view);
   const found = [
     ...recoveries,
@@ -135,7 +137,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
           cluster,
           name,
           view,
-          unreachable: view instanceof Error && memberFindings.length === 0 ? view : undefined,
+          unreachable: view instanceof Error && memberFindings.length + host.causes.length === 0 ? view : undefined,
           context,
           maintenance,
           catalog: backups,

@@ -1,60 +1,132 @@
-/** Finds the members of a cluster that run on this host, and examines them for `doctor`, `status` and the daemon. */
+/** Finds the members of a cluster that belong on this host, and examines them for `doctor`, `status` and the daemon. */
+import { successionsOf } from '../../catalog/history/successions.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
-import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { listInstances } from '../../platform/instances/list.ts';
-import { isAnyOnThisHost, matchInstances } from '../../platform/instances/match.ts';
+import { exists } from '../../platform/instances/files.ts';
+import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { readOpenJournals } from '../../platform/recovery-journal.ts';
+import { listMaskedUnits } from '../../platform/start/unit.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
+import { MANIFESTS } from '../../platform/static-pods.ts';
+import { command } from '../../util/quote.ts';
+import { findLocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
-import { findInJournal, findUnfinished } from './recoveries.ts';
-
-export interface HostSubject {
-  readonly cluster: Pick<ClusterConfig, 'endpoints'>;
-  /** Undefined if no member responds. */
-  readonly view: ClusterView | undefined;
-}
+import type { Diagnosis } from './diagnose.ts';
+import { manualStep, RUN_AGAIN } from './fixes.ts';
+import { findInJournal, findTrace } from './recoveries.ts';
 
 export interface HostReport {
   readonly causes: readonly Finding[];
   /** What this user or pod cannot see. */
   readonly gaps: readonly string[];
+  /** What the peers of the first member have shown. */
+  readonly others?: Diagnosis['others'] | undefined;
 }
 
-/** @throws only when the signal aborts */
-export async function examineHost(subject: HostSubject, signal: AbortSignal): Promise<HostReport> {
-  const journals = await readOpenJournals();
-  const found: (Finding | undefined)[] = [];
-  // A host that gets a new control plane has a journal before it has an etcd.
-  for (const journal of journals.open) {
-    const { peerUrls, localUrl, clientUrl } = journal.member;
-    if (await isOfCluster({ peerUrls, clientUrls: [localUrl, clientUrl] }, subject, signal)) found.push(await findInJournal(journal));
+interface Subject extends Pick<ClusterConfig, 'endpoints'> {
+  /** Undefined if no member responds. */
+  readonly view: ClusterView | undefined;
+}
+
+const NO_MEMBERS = { instances: [], members: [] };
+const POD_GAP = "this pod cannot see the node's processes, units and logs: run `etcd-warden doctor` as root on the node";
+
+/**
+ * While all members respond, this only looks for the directory of the recovery journals.
+ * @param view undefined if no member responds
+ * @throws only when the signal aborts
+ */
+export async function examineHost(
+  { endpoints, keyPrefix }: Pick<ClusterConfig, 'endpoints' | 'keyPrefix'>,
+  view: ClusterView | undefined,
+  listBackups: () => Promise<Catalog | undefined> | undefined,
+  signal: AbortSignal,
+): Promise<HostReport> {
+  const subject = { endpoints, view };
+  const { open, unreadable } = await readOpenJournals();
+  const isComplete = view !== undefined && view.silent.length === 0 && view.members.every(({ reachable }) => reachable);
+  const { instances: all, members: matched } =
+    isComplete && unreadable.length === 0 ? NO_MEMBERS : await findLocalMembers(subject, view, signal);
+  const members = matched.length > 0 ? matched.map(({ instance }) => instance) : await findMisconfigured(all, subject, signal);
+  const recoveries = await Promise.all([
+    // A host that gets a new control plane has a journal before it has an etcd.
+    ...open.map(async (journal) => {
+      const { peerUrls, localUrl, clientUrl } = journal.member;
+      return (await isOfCluster({ peerUrls, clientUrls: [localUrl, clientUrl] }, subject, signal)) ? findInJournal(journal) : undefined;
+    }),
+    ...unreadable.slice(0, 1).flatMap((path) => members.map((instance) => findTrace(instance, path, signal))),
+  ]);
+  if (isComplete || recoveries.some(Boolean)) return reportOf(recoveries);
+  const absent = view?.members.filter(({ reachable }) => !reachable).flatMap(({ peerUrls }) => peerUrls);
+  const isPod = process.env['KUBERNETES_SERVICE_HOST'] !== undefined;
+  if (members.every(({ pid }) => pid === undefined) && (isPod || members.length === 0)) {
+    const urls = absent ?? endpoints;
+    if (statefulSetOfUrls(urls) !== undefined || !(await isAnyOnThisHost(urls, signal))) return reportOf([]);
+    return isPod ? { causes: [], gaps: [POD_GAP] } : reportOf(all.length === 0 ? [await findUndefined(signal)] : []);
   }
-  if (journals.unreadable.length > 0)
-    for (const instance of await findMembers(subject, signal))
-      found.push(await findUnfinished(instance, { ...journals, open: [] }, signal));
-  return { causes: found.flatMap((finding) => (finding === undefined ? [] : [{ ...finding, role: 'cause' as const }])), gaps: [] };
+  const responds = ({ effective }: EtcdInstance): boolean =>
+    view?.members.some(({ reachable, peerUrls }) => reachable && peerUrls.some((url) => effective.peerUrls.includes(url))) === true;
+  const down = members.filter((instance) => !responds(instance));
+  if (down.length === 0) return reportOf([]);
+  const { diagnoseHost } = await import('./diagnose.ts');
+  const readSuccessions = async () => {
+    const catalog = await listBackups();
+    return catalog && successionsOf(catalog);
+  };
+  const diagnoses = await Promise.all(down.map((instance) => diagnoseHost(instance, signal, { keyPrefix, readSuccessions, view })));
+  const causes = diagnoses.map(
+    ({ cause }, index) =>
+      cause && {
+        code: cause.code,
+        subject: down[index]!.effective.name,
+        measured: cause.message,
+        evidence: cause.evidence,
+        steps: cause.steps,
+      },
+  );
+  return { ...reportOf(causes), gaps: diagnoses.flatMap(({ gaps }) => gaps), others: diagnoses[0]!.others };
 }
 
-async function findMembers(subject: HostSubject, signal: AbortSignal): Promise<EtcdInstance[]> {
-  const { cluster, view } = subject;
-  const instances = await listInstances(signal);
-  const wanted = { clusterIds: view && [hex(view.clusterId)], members: view?.members, endpoints: cluster.endpoints };
-  const matches = await matchInstances(instances, wanted, signal);
-  if (matches.length > 0) return matches.map(({ instance }) => instance);
-  // A member that listens at the wrong address, or at one that the host lacks, is behind no endpoint.
+function reportOf(found: readonly (Finding | undefined)[]): HostReport {
+  return { causes: found.filter((finding) => finding !== undefined).map((finding) => ({ ...finding, role: 'cause' })), gaps: [] };
+}
+
+/** A masked unit and a manifest that was taken away define no instance. */
+async function findUndefined(signal: AbortSignal): Promise<Finding | undefined> {
+  const manifest = `${MANIFESTS}/etcd.yaml`;
+  // With an external etcd, kubeadm creates no peer certificate.
+  if (await exists('/etc/kubernetes/pki/etcd/peer.crt')) {
+    const lost = { title: 'only if it is lost: rebuild the control plane', commands: ['etcd-warden recover'], decision: true };
+    const steps = [manualStep(`put ${manifest} back`), lost];
+    return { code: 'manifest-missing', measured: `${manifest} is missing, so the kubelet starts no etcd`, steps };
+  }
+  const [unit] = await listMaskedUnits(signal);
+  if (unit === undefined) return undefined;
+  const unmask = { title: `unmask ${unit}, unless it was masked to keep old data off`, commands: [command('systemctl', 'unmask', unit)] };
+  return { code: 'unit-masked', measured: `${unit} is masked, so systemd does not start it`, steps: [unmask, RUN_AGAIN] };
+}
+
+/** A member that listens at the wrong address, or whose settings are unknown, is behind no endpoint. */
+async function findMisconfigured(instances: readonly EtcdInstance[], subject: Subject, signal: AbortSignal): Promise<EtcdInstance[]> {
   const fits = await Promise.all(
-    instances.map(({ effective: { peerUrls, clientUrls, listenClientUrls } }) =>
-      isOfCluster({ peerUrls, clientUrls: [...clientUrls, ...listenClientUrls] }, subject, signal),
-    ),
+    instances.map(({ effective: { peerUrls, clientUrls, listenClientUrls } }) => {
+      const urls = [...clientUrls, ...listenClientUrls];
+      return isOfCluster(
+        { peerUrls, clientUrls: urls.length === 0 && instances.length === 1 ? ['127.0.0.1:2379'] : urls },
+        subject,
+        signal,
+      );
+    }),
   );
   return instances.filter((_, index) => fits[index]);
 }
 
 async function isOfCluster(
   own: Readonly<Record<'peerUrls' | 'clientUrls', readonly string[]>>,
-  { cluster: { endpoints }, view }: HostSubject,
+  { endpoints, view }: Subject,
   signal: AbortSignal,
 ): Promise<boolean> {
   if (view?.listed !== undefined) {

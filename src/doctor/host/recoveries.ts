@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { probePort } from '../../etcd/cluster/port-state.ts';
 import { listNames } from '../../platform/instances/files.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import type { OpenJournal, OpenJournals } from '../../platform/recovery-journal.ts';
 import { HELD, MANIFESTS } from '../../platform/static-pods.ts';
+import type { OpenJournal } from '../../platform/recovery-journal.ts';
 import type { Finding } from '../types.ts';
 import { hasChangedHost, tracedFinding, unfinishedFinding } from './unfinished.ts';
 
@@ -12,11 +12,8 @@ export async function findInJournal(journal: OpenJournal): Promise<Finding | und
   return hasChangedHost(journal, (await findHold(journal.member)) !== undefined) ? unfinishedFinding(journal) : undefined;
 }
 
-export async function findUnfinished(instance: EtcdInstance, journals: OpenJournals, signal: AbortSignal): Promise<Finding | undefined> {
-  const journal = journals.open.find(({ member }) => member.platform === instance.platform && member.unit === instance.unit);
-  if (journal !== undefined) return findInJournal(journal);
-  const [path] = journals.unreadable;
-  if (path === undefined) return undefined;
+/** @param path the journal or its directory, which this user cannot read */
+export async function findTrace(instance: EtcdInstance, path: string, signal: AbortSignal): Promise<Finding | undefined> {
   const hold = await findHold(instance);
   const trace = hold === undefined ? await findPrivatePort(instance, signal) : `${hold} keeps it stopped`;
   return trace === undefined ? undefined : tracedFinding(instance.effective.name, trace, path);

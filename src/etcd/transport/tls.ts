@@ -87,7 +87,7 @@ export class TlsMaterial {
     const cert = read('certificate', certFile, readText);
     const key = read('key', keyFile, readText);
     try {
-      if (caFile === undefined) trustSystemCas();
+      if (caFile === undefined && this.#access.insecureSkipVerify !== true) trustSystemCas();
       return createSecureContext({ ...ALLOW_PARTIAL_CHAIN, ca, cert, key, minVersion: 'TLSv1.2' });
     } catch (error) {
       const fault = diagnoseKeyPair(this.#access, cert, key, asError(error));

@@ -5,9 +5,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
-import { decide, replacementOperator, needsOperator, type PrintedStep } from './operator.ts';
+import { decide, type Decision, replacementOperator, needsOperator, type PrintedStep } from './operator.ts';
 import { errorText } from './error-text.ts';
-import type { World } from './world.ts';
+import type { ShellResult, World } from './world.ts';
 
 const MAX_TURNS = 20;
 /** Time for a started etcd to begin responding. */
@@ -30,7 +30,36 @@ export interface FollowOptions {
   readonly log?: (sentence: string) => void;
 }
 
-export async function followAdvice(world: World, { duties, command, log }: FollowOptions): Promise<Transcript> {
+/** Where the advice is followed, and who does what it leaves to an operator. */
+export interface Stage {
+  /** Returns the command line that prints the advice as JSON. */
+  adviceLine(command: 'status' | 'doctor'): string;
+  /** @param where as in a step */
+  run(line: string, where: string | null): Promise<ShellResult>;
+  decide(step: PrintedStep): Promise<Decision>;
+  /** Returns one sentence for each step that would harm something healthy. */
+  findHarm(steps: readonly PrintedStep[]): readonly string[];
+  /** Waits for a started etcd to begin responding. */
+  settle(): Promise<void>;
+}
+
+export function stageOf(world: World): Stage {
+  return {
+    adviceLine: (command) => `etcd-warden ${command} --json --config ${world.configFile}`,
+    async run(line, where) {
+      const member = world.cluster.members.find(({ name }) => where?.startsWith(`${name} `) === true || where === name);
+      const operator = replacementOperator(world);
+      const result = await world.shell(line, member, operator.see);
+      await operator.done();
+      return result;
+    },
+    decide: (step) => decide(world, step),
+    findHarm: (steps) => harmfulAdvice(world, steps),
+    settle: () => delay(SETTLE_MS),
+  };
+}
+
+export async function followAdvice(stage: Stage, { duties, command, log }: FollowOptions): Promise<Transcript> {
   const entries: string[] = [];
   const violations: string[] = [];
   const record = (sentence: string): void => {
@@ -45,11 +74,8 @@ export async function followAdvice(world: World, { duties, command, log }: Follo
   const printed = new Map<string, number>();
 
   async function run(line: string, { where }: Pick<PrintedStep, 'where'>): Promise<string> {
-    const member = world.cluster.members.find(({ name }) => where?.startsWith(`${name} `) === true || where === name);
-    const operator = replacementOperator(world);
     const startedAt = performance.now();
-    const { code, stdout, stderr } = await world.shell(line, member, operator.see);
-    await operator.done();
+    const { code, stdout, stderr } = await stage.run(line, where);
     record(`${where ?? 'anywhere'}$ ${line} -> ${code}`);
     const seconds = Math.round((performance.now() - startedAt) / 1_000);
     if (seconds > SLOW_COMMAND_SECONDS) record(`that took ${seconds} s:\n${stderr}${stdout}`);
@@ -68,7 +94,7 @@ export async function followAdvice(world: World, { duties, command, log }: Follo
       return false;
     }
     if (needsOperator(step)) {
-      const decided = await decide(world, step);
+      const decided = await stage.decide(step);
       if (decided.kind === 'done') record(`done manually: ${step.title}`);
       if (decided.kind === 'done' && decided.duty !== undefined && !duties.has(decided.duty))
         reportViolation(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
@@ -77,8 +103,17 @@ export async function followAdvice(world: World, { duties, command, log }: Follo
     }
     // The step failed to help twice, so follow its notes instead.
     if (times > 2) return followNotes(step);
+    if (step.where !== null && /^etcd-warden doctor\b/.test(step.commands[0] ?? '')) return followElsewhere(step);
     for (const line of step.commands) await run(line, step);
     return step.commands.length > 0;
+  }
+
+  /** Follows what `doctor` prints on another host, apart from its references to further hosts. */
+  async function followElsewhere({ commands, where }: PrintedStep): Promise<boolean> {
+    const { steps } = JSON.parse(await run(`${commands[0]} --json`, { where })) as { steps: readonly PrintedStep[] };
+    for (const sentence of stage.findHarm(steps)) reportViolation(sentence);
+    for (const step of steps.filter((each) => each.where === null)) await follow({ ...step, where });
+    return true;
   }
 
   /** In a note, the lines after the first are commands. Commands that analyze a log print steps of their own. */
@@ -95,7 +130,7 @@ export async function followAdvice(world: World, { duties, command, log }: Follo
   }
 
   for (let turn = 0; turn < MAX_TURNS && violations.length === 0; turn += 1) {
-    const { code, stdout, stderr } = await world.shell(`etcd-warden ${command(turn)} --json --config ${world.configFile}`);
+    const { code, stdout, stderr } = await stage.run(stage.adviceLine(command(turn)), null);
     let steps: readonly PrintedStep[];
     try {
       ({ steps } = JSON.parse(stdout) as { steps: readonly PrintedStep[] });
@@ -106,14 +141,14 @@ export async function followAdvice(world: World, { duties, command, log }: Follo
     record(
       `${command(turn)}: ${steps.map(({ title }) => title).join('; ') || 'nothing to do'}${steps[0]?.why ? ` (${steps[0].why})` : ''}`,
     );
-    for (const sentence of harmfulAdvice(world, steps)) reportViolation(sentence);
+    for (const sentence of stage.findHarm(steps)) reportViolation(sentence);
     let acted = false;
     for (const step of steps) {
       if (violations.length > 0) break;
       acted = (await follow(step)) || acted;
     }
     if (!acted) return { entries, violations };
-    await delay(SETTLE_MS);
+    await stage.settle();
   }
   if (violations.length === 0) reportViolation(`there is still something to do after ${MAX_TURNS} rounds of advice`);
   return { entries, violations };

@@ -2,7 +2,7 @@
 import type { Random } from '../random.ts';
 import type { Disaster } from './disaster.ts';
 import { DISASTERS } from './disasters/all.ts';
-import { followAdvice, type Transcript } from './follow.ts';
+import { followAdvice, stageOf, type Transcript } from './follow.ts';
 import { findRemainingProblems } from './invariants.ts';
 import { createWorld } from './world.ts';
 
@@ -19,7 +19,7 @@ export async function runScenario(disasters: readonly Disaster[], random: Random
   await using world = await createWorld({ tls: disasters.some(({ tls }) => tls === true) });
   for (const disaster of disasters) await disaster.make(world, random);
   const firstCommand = random.below(2);
-  const transcript = await followAdvice(world, {
+  const transcript = await followAdvice(stageOf(world), {
     duties: new Set(disasters.flatMap(({ duties = [] }) => duties)),
     command: (turn) => ((turn + firstCommand) % 2 === 0 ? 'status' : 'doctor'),
     ...(log === undefined ? {} : { log }),

@@ -1,0 +1,169 @@
+/** Gathers the facts about a member on this host. Changes nothing. A part that fails or is late becomes a gap. */
+import { readFile, readlink, stat } from 'node:fs/promises';
+import { uptime } from 'node:os';
+import { basename, join } from 'node:path';
+import { openFile } from '../../archive/file-access.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { asError } from '../../errors.ts';
+import { type LastRun, lastRunOf } from '../../etcd/log/last-run.ts';
+import { type DataPaths, inspectDataDir, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { findLockHolder } from '../../local-data/in-use.ts';
+import { isRoot } from '../../local-data/owner.ts';
+import { readHead, releaseOf } from '../../mvcc/head.ts';
+import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
+import { readText } from '../../platform/instances/files.ts';
+import { listProcesses } from '../../platform/instances/processes.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { readPodLog } from '../../platform/service/pod-log.ts';
+import { locateManifest } from '../../platform/service/static-pods.ts';
+import { unitService } from '../../platform/service/systemd.ts';
+import { readStartFacts } from '../../platform/start/facts.ts';
+import { findStartObstacles } from '../../platform/start/obstacles.ts';
+import { runTool } from '../../platform/start/tools.ts';
+import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { orAbort, wait } from '../../util/waiting.ts';
+import { isHttp, type PeerOptions, probeHttp, probeOthers } from './peers.ts';
+import { findHold } from './recoveries.ts';
+import type { DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
+
+/** Finding the member and deciding must fit into ten seconds too. */
+const GATHER_TIMEOUT_MS = 8_000;
+const DISK_TIMEOUT_MS = 4_000;
+/** In a restart loop, a process exists for a moment. */
+const STAYS_UP_MS = 1_500;
+const CLOCK_TICK_MS = 10;
+const NO_PEERS: Peers = { others: [], haveQuorum: false, knowMember: undefined, successor: undefined };
+/** The name in the kubelet's settings and of the process, and the unit. The last one is the default. */
+const RUNTIMES = [
+  ['crio', 'crio'],
+  ['cri-dockerd', 'cri-docker'],
+  ['containerd', 'containerd'],
+] as const;
+
+/** @throws only when the signal aborts */
+export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptions, caller: AbortSignal): Promise<HostFacts> {
+  const gaps: string[] = [];
+  const facts = await withTimeout(GATHER_TIMEOUT_MS, caller, async (signal) => {
+    const attempt = <T>(what: string, work: Promise<T> | undefined): Promise<T | undefined> =>
+      orAbort(work, signal).catch((error: unknown) => void gaps.push(`${what}: ${asError(error).message}`));
+    const { platform, unit, next, effective } = instance;
+    const database = attempt('the member list', effective.readAt && readDatabase(effective.readAt, signal));
+    const disk = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
+    const observed = attempt('the process', observeProcess(instance, signal));
+    const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
+      findHold(instance),
+      attempt('the unit', platform === 'systemd' ? readUnitState(unit!, signal) : undefined),
+      attempt('the kubelet', platform === 'kubeadm' ? readPod(instance, signal) : undefined),
+      attempt('its settings and disk', next && readStartFacts({ ...instance, next }, new Date(), signal)),
+      attempt(
+        'its peers',
+        database.then((found) => probeOthers(instance, found?.members ?? [], options, signal)),
+      ),
+      // The log comes last, so that it has the exit of a process that was just seen.
+      attempt(
+        'its log',
+        Promise.all([observed, disk]).then(() => readLastRun(instance, signal)),
+      ),
+      sharesMountsWithInit(),
+    ]);
+    // The daemon's sandbox mounts everything read-only.
+    const obstacles = (start === undefined ? [] : findStartObstacles(start)).filter(({ code }) => isHostView || code !== 'disk-read-only');
+    const { process, port } = (await observed) ?? { process: undefined, port: 'responds' as const };
+    return { instance, process, port, unitState, hold, pod, start, obstacles, disk: await disk, log, peers };
+  });
+  caller.throwIfAborted();
+  if (instance.effective.unknown !== undefined && isRoot()) gaps.push(`the data directory: ${instance.effective.unknown}`);
+  if (facts.log === undefined && isRoot()) gaps.push(`the log of ${instance.label}: none was found. \`doctor --log FILE\` reads any log`);
+  const unseen = [facts.disk === undefined && 'data directory', facts.log === undefined && 'log'].filter(Boolean);
+  const asUser =
+    unseen.length === 0 ? [] : [`this user cannot read the ${unseen.join(' or ')} of ${instance.label}: run \`doctor\` as root`];
+  return { ...facts, gaps: isRoot() ? gaps : asUser };
+}
+
+async function observeProcess({ pid, effective }: EtcdInstance, signal: AbortSignal): Promise<Pick<HostFacts, 'process' | 'port'>> {
+  const urls = effective.listenClientUrls
+    .map((url) => url.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//127.0.0.1:'))
+    .filter((url) => isHttp(url));
+  const pause = wait(pid === undefined ? 0 : STAYS_UP_MS, signal).catch(() => undefined);
+  const responses = await Promise.all(urls.map((url) => probeHttp(url, { insecureSkipVerify: true }, signal)));
+  // Even the rejection of a client without a certificate shows that etcd serves.
+  const isServing = responses.some((response) => response === 'responds' || response instanceof Error);
+  const port = isServing ? 'responds' : responses.includes('silent') ? 'silent' : 'closed';
+  if (!isServing) await pause;
+  const line = pid === undefined ? '' : await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
+  // After the name come the state and, as field 22, the start time: see proc_pid_stat(5).
+  const [state = '', ...fields] = line.slice(line.lastIndexOf(')') + 2).split(' ');
+  if (pid === undefined || state === '' || state === 'Z') return { process: undefined, port };
+  return { process: { pid, state, ageMs: uptime() * 1000 - Number(fields[18]) * CLOCK_TICK_MS }, port };
+}
+
+/** @returns undefined if systemctl is missing, or does not reach systemd */
+async function readUnitState(unit: string, signal: AbortSignal): Promise<string | undefined> {
+  return /^[a-z]+$/.exec((await runTool(['systemctl', 'is-active', unit], signal)).stdout.trim())?.[0];
+}
+
+/** @returns undefined in a container, which may see the manifest but not the kubelet */
+async function readPod({ unit, manifest, next }: EtcdInstance, signal: AbortSignal): Promise<PodFacts | undefined> {
+  const files = ['kubeadm-flags.env', 'config.yaml', 'instance-config.yaml'].map((name) => readText(`/var/lib/kubelet/${name}`));
+  const [path, processes, ...settings] = await Promise.all([locateManifest(unit!), listProcesses('/', signal), ...files]);
+  const [binary, runtime] = RUNTIMES.find(([name]) => settings.join().includes(`${name}.sock`)) ?? RUNTIMES[2];
+  const [runtimeState, kubeletState] = await Promise.all([readUnitState(runtime, signal), readUnitState('kubelet', signal)]);
+  if (kubeletState === undefined) return undefined;
+  const runs = (name: string): boolean => processes.some(({ argv }) => basename(argv[0] ?? '') === name);
+  const isRuntimeDown = runtimeState !== 'active' && !runs(binary) && settings.some((text) => text !== undefined);
+  const down = isRuntimeDown ? runtime : kubeletState !== 'active' && !runs('kubelet') ? 'kubelet' : undefined;
+  const hasFailed = down !== undefined && (isRuntimeDown ? runtimeState : kubeletState) !== 'inactive';
+  const lines = hasFailed ? await unitService(down).readLog(signal) : [];
+  return {
+    movedTo: path === manifest ? undefined : path,
+    isManifestInvalid: next?.settings.length === 0 && (await readText(path ?? '')) !== undefined,
+    down: down === undefined ? undefined : { unit: down, error: lines.findLast((line) => /"command failed"|level=fatal/.test(line)) },
+  };
+}
+
+/** @returns undefined if the database cannot be read, which {@link readDisk} reports */
+async function readDatabase(
+  { dataDir }: DataPaths,
+  signal: AbortSignal,
+): Promise<{ readonly members: readonly StoredMember[]; readonly release: string } | undefined> {
+  const read = async () => {
+    const file = await openFile(join(dataDir, 'member/snap/db'));
+    try {
+      const db = await openBolt(file, signal);
+      return { members: (await readStoredMembers(db, signal)).members, release: releaseOf(await readHead(db, signal)) };
+    } finally {
+      await file.close();
+    }
+  };
+  return withDiskTimeout(dataDir, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
+}
+
+async function readDisk(paths: DataPaths, database: ReturnType<typeof readDatabase>, signal: AbortSignal): Promise<DiskFacts | 'hangs'> {
+  const member = join(paths.dataDir, 'member');
+  const changed = () => stat(member).then(({ ctimeMs }) => ctimeMs, asError);
+  const changedMs = await withDiskTimeout(member, changed, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
+  if (changedMs === undefined) return 'hangs';
+  if (changedMs instanceof Error && (changedMs as NodeJS.ErrnoException).code !== 'ENOENT') throw changedMs;
+  const [data, lock] = await Promise.all([inspectDataDir(paths, signal), findLockHolder([join(member, 'snap'), walDirectoryOf(paths)])]);
+  return { ...data, lock, changedMs: changedMs instanceof Error ? 0 : changedMs, release: (await database)?.release };
+}
+
+async function readLastRun({ platform, unit, manifest }: EtcdInstance, signal: AbortSignal): Promise<LastRun | undefined> {
+  const { rancher } = PLATFORM_TABLE[platform];
+  const podText = platform === 'rke2' ? 'metadata: { namespace: kube-system, name: etcd }' : manifest && (await readText(manifest));
+  const service = platform === 'systemd' ? unit : rancher?.unit;
+  const [inJournal = [], inPod, inContainer] = await Promise.all([
+    service === undefined ? undefined : unitService(service).readLog(signal),
+    podText === undefined ? undefined : readPodLog(podText),
+    platform === 'docker' ? runTool(['docker', 'logs', '--tail', '400', '--', unit!], signal) : undefined,
+  ]);
+  const lines = inPod?.lines ?? (inContainer?.code === 0 ? inContainer.stderr.split('\n') : inJournal);
+  return lines.some(Boolean) ? lastRunOf(lines, Date.now()) : undefined;
+}
+
+async function sharesMountsWithInit(): Promise<boolean> {
+  const [own, init] = await Promise.all(['self', '1'].map((pid) => readlink(`/proc/${pid}/ns/mnt`).catch(() => pid)));
+  return own === init;
+}

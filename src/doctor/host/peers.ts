@@ -1,0 +1,146 @@
+/** Asks the peers of this host's member who runs, and whether they have a quorum. Sends no password. */
+import { asError } from '../../errors.ts';
+import { fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
+import { probePeers } from '../../etcd/cluster/address-probes.ts';
+import { probePort } from '../../etcd/cluster/port-state.ts';
+import { hex } from '../../etcd/ids.ts';
+import { TlsMaterial } from '../../etcd/transport/tls.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { mergeSuccessions, type Succession, supersededBy } from '../../format/succession.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
+import { findLocalConnection } from '../../platform/instances/connection.ts';
+import { readText } from '../../platform/instances/files.ts';
+import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
+import { valueOf } from '../../platform/settings.ts';
+import { type Sighting, sightMembers } from '../../succession/sightings.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { orAbort } from '../../util/waiting.ts';
+import type { Peer, Peers } from './types.ts';
+
+const PROBE_TIMEOUT_MS = 2_000;
+const SIGHTING_TIMEOUT_MS = 4_000;
+const ANY_CONTENT = { push: () => undefined, end: () => true };
+
+type Tls = NonNullable<ClusterAccess['tls']>;
+type Voter = Pick<StoredMember, 'name' | 'peerUrls' | 'clientUrls'>;
+
+export interface PeerOptions {
+  readonly keyPrefix: string;
+  /** What members that respond have reported, with the configured credentials. */
+  readonly view?: ClusterView | undefined;
+  /** The successions in the stores. */
+  readonly readSuccessions?: (() => Promise<readonly Succession[] | undefined>) | undefined;
+}
+
+/** @returns the error, if the port accepts connections but the request fails */
+export async function probeHttp(
+  url: string,
+  tls: Tls,
+  signal: AbortSignal,
+): Promise<'responds' | 'silent' | 'refused' | 'unknown' | Error> {
+  const request = (limited: AbortSignal) =>
+    fetchMetricsPage(new URL('/version', url), new TlsMaterial(tls), ANY_CONTENT, limited).then(
+      () => 'responds' as const,
+      (error: unknown) => (limited.aborted ? 'silent' : asError(error)),
+    );
+  const [port, response] = await Promise.all([probePort(url, signal, PROBE_TIMEOUT_MS), withTimeout(PROBE_TIMEOUT_MS, signal, request)]);
+  return port === 'open' ? response : port;
+}
+
+/** @param stored the member list in its database; without one, the settings count */
+export async function probeOthers(
+  instance: EtcdInstance,
+  stored: readonly StoredMember[],
+  options: PeerOptions,
+  signal: AbortSignal,
+): Promise<Peers> {
+  const { effective, identity } = instance;
+  const { view, readSuccessions } = options;
+  const known = view?.listed === undefined ? stored : view.members.map((member) => ({ ...member, isLearner: member.learner }));
+  const listed = known.filter(({ id, isLearner }) => !isLearner && hex(id) !== identity?.memberId);
+  const isOther = ({ name, peerUrls }: Voter): boolean =>
+    name !== effective.name && !peerUrls.some((url) => effective.peerUrls.includes(url));
+  const voters = (known.length > 0 ? listed : votersInSettings(effective))
+    .filter((voter) => isOther(voter) && isHttp(voter.peerUrls[0]))
+    .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  const tls = await readPeerTls(effective);
+  const [responses, observations, sightings, inStores = []] = await Promise.all([
+    Promise.all(voters.map(({ peerUrls }) => probeHttp(peerUrls[0]!, tls ?? { insecureSkipVerify: true }, signal))),
+    probePeers(
+      voters.map((voter) => ({ ...voter, id: 0n })),
+      tls,
+      { signal, timeoutMs: PROBE_TIMEOUT_MS },
+    ),
+    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => sightVoters(instance, voters, options, limited)).catch(() => []),
+    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => orAbort(readSuccessions?.(), limited)).catch(() => []),
+  ]);
+  const isOwnCluster = (clusterId: string): boolean => identity === undefined || clusterId === identity.clusterId;
+  const others = voters.map(({ name, peerUrls: [url = ''] }, index): Peer => {
+    const peer = { name: name || url, url };
+    const response = responses[index]!;
+    const clusterId = observations.find((each) => each.url === url)?.clusterId;
+    if (clusterId !== undefined && !isOwnCluster(hex(clusterId))) return { ...peer, state: 'foreign', detail: hex(clusterId) };
+    if (!(response instanceof Error)) return { ...peer, state: PEER_STATES[response] };
+    // Without the member's certificate, a rejection is expected.
+    const isExpected = tls === undefined && url.startsWith('https:');
+    return isExpected ? { ...peer, state: 'running' } : { ...peer, state: 'tls-failed', detail: reasonOf(response) };
+  });
+  const lists = observations.filter(({ voters: list }) => list !== undefined);
+  const hasLeader = ({ clusterId, status }: Sighting): boolean => isOwnCluster(clusterId) && status !== undefined && status.leader !== 0n;
+  const records = mergeSuccessions([...inStores, ...sightings.flatMap((each) => each.records ?? [])]);
+  const clusterId = identity && supersededBy(records, identity.clusterId);
+  const host = records.findLast(({ successor }) => successor === clusterId)?.host;
+  return {
+    others,
+    haveQuorum: view !== undefined && isOwnCluster(hex(view.clusterId)) ? view.quorum : sightings.some(hasLeader),
+    knowMember: lists.length === 0 ? undefined : lists.some(({ started }) => started.some((url) => effective.peerUrls.includes(url))),
+    successor: clusterId === undefined || host === undefined ? undefined : { clusterId, host },
+  };
+}
+
+const PEER_STATES = { responds: 'running', silent: 'hung', refused: 'stopped', unknown: 'unreachable' } as const;
+
+export function isHttp(url = ''): boolean {
+  return /^https?:/.test(url) && URL.canParse(url);
+}
+
+function votersInSettings(launch: Launch): Voter[] {
+  const pairs = (valueOf(launch, 'initial-cluster') ?? '').split(',').map((pair) => pair.trim().split('='));
+  const byName = Map.groupBy(pairs, ([name = '']) => name);
+  return Array.from(byName, ([name, own]) => ({ name, peerUrls: own.flatMap(([, url]) => url ?? []), clientUrls: [] }));
+}
+
+/** Returns the files with which etcd itself connects to its peers, if this user may read them. */
+async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> {
+  const [certFile, keyFile] = ['cert', 'key'].map((kind) => tlsFiles[`peer-client-${kind}-file`] ?? tlsFiles[`peer-${kind}-file`]);
+  const caFile = tlsFiles['peer-trusted-ca-file'];
+  const tls = { caFile, certFile, keyFile, insecureSkipVerify: caFile === undefined };
+  if (keyFile === undefined || (await readText(keyFile)) === undefined) return undefined;
+  try {
+    new TlsMaterial(tls).context();
+    return tls;
+  } catch {
+    return undefined; // the start obstacles name the file
+  }
+}
+
+async function sightVoters(instance: EtcdInstance, voters: readonly Voter[], { keyPrefix }: PeerOptions, signal: AbortSignal) {
+  const { connection } = await findLocalConnection(instance);
+  if (connection === undefined) return [];
+  const { endpoints, ...files } = connection;
+  const own = instance.effective.clientUrls.filter((url) => isHttp(url));
+  // The settings have no client URLs of the others. Members usually share the scheme and the port.
+  const guess = (peerUrl: string): string =>
+    Object.assign(new URL(own[0] ?? endpoints[0]!), { hostname: new URL(peerUrl).hostname }).origin;
+  const urls = voters.flatMap(({ clientUrls, peerUrls }) => (clientUrls.length > 0 ? clientUrls : guess(peerUrls[0]!)));
+  const timeouts = { requestTimeoutMs: PROBE_TIMEOUT_MS, dialTimeoutMs: PROBE_TIMEOUT_MS, streamIdleTimeoutMs: PROBE_TIMEOUT_MS };
+  const tls = { ...files, insecureSkipVerify: false };
+  return sightMembers({ name: '', endpoints: [...endpoints, ...own], tls, discover: false, ...timeouts }, urls, { keyPrefix, signal });
+}
+
+/** OpenSSL puts addresses and source files around its reason. */
+function reasonOf(error: NodeJS.ErrnoException): string {
+  if (error.code === 'ECONNRESET' || error.code === 'EPIPE') return 'it closes the connection';
+  const reason = /:SSL routines:\w*:([^:]+)/.exec(error.message)?.[1] ?? error.message;
+  return reason === 'wrong version number' || reason === 'packet length too long' ? 'it serves plain HTTP' : reason;
+}
