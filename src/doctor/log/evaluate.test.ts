@@ -329,6 +329,8 @@ it('a TLS error names the member whose certificate is bad, instead of a partitio
     (await read(...campaigns, ...lines)).findings.map(({ code, subject }) => [code, subject]);
   expect(await found(probe(6, 'x509: certificate signed by unknown authority'))).toEqual([['peer-tls-failed', B]]);
   expect(await found(probe(6, 'remote error: tls: expired certificate'))).toEqual([['peer-tls-failed', A]]);
+  const other = [line(7, `${B} is starting a new election at term 2`), probe(8, 'remote error: tls: expired certificate').replace(B, A)];
+  expect(await found(probe(6, 'x509: certificate has expired'), ...other)).toEqual([['peer-tls-failed', B]]);
   // Only a sample of these lines is parsed.
   const rejected = Array.from({ length: 200 }, () =>
     line(6, 'rejected connection on peer endpoint', { error: 'remote error: tls: bad certificate' }),

@@ -75,7 +75,7 @@ function exitText(exit: Exit): string {
 }
 
 function peerTlsFindings({ members, names, endMs }: ParsedLog): Finding[] {
-  return members.flatMap((member) => {
+  const findings = members.flatMap((member) => {
     const own = labelOf(member, names);
     const groups = Map.groupBy(member.peerTls.list(endMs), ({ problem, certificate }) => `${problem} ${certificate}`);
     return [...groups.values()].map((errors): Finding => {
@@ -85,6 +85,8 @@ function peerTlsFindings({ members, names, endMs }: ParsedLog): Finding[] {
       return { code: 'peer-tls-failed', subject, ...describePeerTls(error, own, peers) };
     });
   });
+  // The logs of both sides show the same error.
+  return [...new Map(findings.map((finding) => [finding.remedy, finding])).values()];
 }
 
 function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {

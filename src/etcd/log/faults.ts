@@ -81,7 +81,7 @@ const START_CAUSES: readonly (readonly [RegExp, StartCause])[] = [
   [/flag provided but not defined|is not a valid flag/, 'setting-unknown'],
   [/address already in use/, 'address-in-use'],
   [/cannot assign requested address/, 'address-missing'],
-  [/permission denied|operation not permitted/, 'permission-denied'],
+  [/permission denied|operation not permitted|error listing data dir/, 'permission-denied'],
   [/invalid downgrade|cannot be downgraded|version "[\d.]+" is not supported/, 'binary-too-old'],
   [/flocked by another process|holds the file lock|file already locked/, 'data-locked'],
   [/cannot fetch cluster info from peer urls/, 'peers-unreachable'],

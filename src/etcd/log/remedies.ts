@@ -49,7 +49,7 @@ export function describePeerTls(
     ],
     'plain-http': [
       `one side of the connection from ${own} to ${peers} uses TLS, and the other uses plain HTTP`,
-      `Give --listen-peer-urls of ${peers} the scheme that \`etcd-warden member list\` shows, or correct that URL with \`etcdctl member update\`.`,
+      `Give --listen-peer-urls of ${peers} the scheme that \`etcd-warden member list\` shows, or correct its peer URL in the member list.`,
     ],
     rejected: [
       rejects,
