@@ -67,6 +67,13 @@ test('doctor warns of force-new-cluster until it is gone from the settings, with
   expect(await membersFindings()).toEqual([]);
 });
 
+test('the command that doctor offers for force-new-cluster removes it', async () => {
+  await host.sh('echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd');
+  const [command = ''] = /etcd-warden member restart .*/.exec((await warden(host, ['doctor'])).stdout) ?? [];
+  await host.sh(`${command} --yes`);
+  expect(await membersFindings()).toEqual([]);
+});
+
 test('doctor warns of a data directory that changes at the next restart', async () => {
   await host.write(DROP_IN, '[Service]\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/other\n');
   await host.sh('systemctl daemon-reload');

@@ -68,7 +68,7 @@ export function renewalOf(
         'At startup it renews the certificates that expire within 90 days.',
       ),
       steps: hosts.map((where) => ({
-        title: 'restart the server, and wait until its member responds again',
+        title: 'restart one server at a time, and wait until its member responds again',
         where,
         commands: restartOf(platform),
       })),
@@ -83,7 +83,7 @@ export function renewalOf(
       'kubeadm issues them together, so they expire together. etcd needs no restart, because it reads the files for each new connection.',
     ),
     steps: hosts.map((where): Step => ({
-      title: "renew all of kubeadm's certificates, and restart the control plane pods",
+      title: "renew all of kubeadm's certificates, and restart the control plane pods, one node at a time",
       where,
       commands: ['kubeadm certs renew all', RESTART_CONTROL_PLANE],
       notes,
@@ -144,6 +144,6 @@ function caRemedy(platform: Issuer, when: string): Remedy {
   const kubeadm = platform === 'kubeadm' ? 'kubeadm does not renew CAs. ' : '';
   return remedyWithNote(
     `Rotate the CA${when}.`,
-    `${kubeadm}Add the new CA to the files of --trusted-ca-file and --peer-trusted-ca-file, and to the CA files of all clients. etcd reads these files only at startup, so restart the members one at a time. Then renew all certificates, and finally remove the old CA.`,
+    `${kubeadm}Add the new CA to the files of --trusted-ca-file and --peer-trusted-ca-file, and to the CA files of all clients. etcd reads these files only at startup, so restart the members one at a time (\`etcd-warden member restart\`). Then renew all certificates, and finally remove the old CA.`,
   );
 }

@@ -29,15 +29,20 @@ function movedFinding(name: string, measured: string): Finding {
   return { code: 'data-dir-changes', subject: name, measured, steps: [step] };
 }
 
-function forcedFinding(name: string, { label, next, effective, files = [], manifest, platform }: EtcdInstance): Finding {
+function forcedFinding(name: string, { label, next, effective, files = [], manifest, platform, unit }: EtcdInstance): Finding {
   const paths = files.filter(({ text }) => /force.new.cluster/i.test(text)).map(({ path }) => path.replace(/^\/?/, '/'));
   const definition = next === undefined ? `the command that started ${label}` : label;
   const source = paths.join(' and ') || (configFileOf((next ?? effective).settings) ?? manifest ?? definition);
+  const { change, changeWaits } = PLATFORM_TABLE[platform];
+  const restart = changeWaits && change?.([{ flag: 'force-new-cluster', value: '' }], { platform, unit });
   const step = {
     title: `remove force-new-cluster from ${source}, before etcd restarts for any reason`,
     where: name,
     commands: platform === 'systemd' ? ['systemctl daemon-reload  # after the edit; etcd needs no restart'] : [],
-    notes: manifest === undefined ? [] : ['the kubelet then restarts etcd once, without the flag'],
+    notes: [
+      ...(manifest === undefined ? [] : ['the kubelet then restarts etcd once, without the flag']),
+      ...(restart === undefined ? [] : [['or remove it and restart etcd with:', ...restart].join('\n')]),
+    ],
     decision: true,
   };
   return { code: 'force-new-cluster-set', subject: name, measured: `force-new-cluster is set in ${source}`, steps: [step] };
