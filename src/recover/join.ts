@@ -1,6 +1,7 @@
 /** Stops the old member of this host, and adds it to the cluster that was recovered on another. */
 import { isIPv6 } from 'node:net';
 import { asError, usageError, WardenError } from '../errors.ts';
+import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
@@ -27,7 +28,9 @@ import { listOldData } from './host/old-data.ts';
 import { checkJoinEdits, managerOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, saveJournal } from './journal.ts';
+import { checkLogin } from './login.ts';
 import { openLocalReplace } from './repair.ts';
+import type { Situation } from './situation.ts';
 import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
 import { storedSuccessions } from './succession.ts';
 import { isAnnounced } from './waiting.ts';
@@ -103,14 +106,18 @@ export interface JoinCheck {
 
 /**
  * Tries what the steps will need.
- * @param databaseBytes undefined if an earlier run has begun to replace the data
+ * @param situation undefined if an earlier run has begun to replace the data
  * @throws WardenError `refused`
  */
-export async function checkJoin(journal: JoinJournal, databaseBytes: number | undefined, context: RecoverContext): Promise<JoinCheck> {
+export async function checkJoin(journal: JoinJournal, situation: Situation | undefined, context: RecoverContext): Promise<JoinCheck> {
   const { member } = journal;
-  const { signal } = context;
-  const warnings = await checkHost(member, { joins: true, databaseBytes, isResumed: databaseBytes === undefined }, context);
-  if (databaseBytes === undefined) return { edits: [], warnings };
+  const { signal, cluster } = context;
+  const databaseBytes = situation?.disk?.databaseBytes ?? 0;
+  const sightings = await situation?.probe.sight([]);
+  const warnings = await checkHost(member, { joins: true, databaseBytes, sightings, isResumed: situation === undefined }, context);
+  if (situation === undefined) return { edits: [], warnings };
+  // The recovered cluster may not run yet. It most likely has the users of the old data.
+  warnings.push(...(await checkLogin(situation.disk?.summary, accessOf(cluster), { ...member, mayChange: true })));
   const edits = await checkJoinEdits(member, signal);
   const [obstacle] = await findObstacles(member, managerOf(journal), signal);
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');

@@ -20,7 +20,7 @@ const COMPARABLE_HASH = /^\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53}$/;
 const NAMED_USERS = 5;
 
 /**
- * @param mayChange raft log entries have yet to be applied, and may change users
+ * @param mayChange the new cluster may have other users, for example after the raft log has been applied
  * @returns warnings
  * @throws WardenError `refused`
  */
@@ -41,7 +41,7 @@ export async function checkLogin(
   const { rootUsers } = summary;
   const mismatch = user === undefined ? compareCertificate(rootUsers, tls!.certFile!) : await comparePassword(rootUsers, user, login);
   if (mismatch === undefined) return [];
-  if (mayChange) return [`the database ${mismatch.what}. Unless the raft log changes that, the new member cannot be verified`];
+  if (mayChange) return [`the database ${mismatch.what}. Unless the recovered data differs in that, the new member cannot be verified`];
   throw refused(`the data ${mismatch.what}, so the new member could not be verified`, mismatch.hint);
 }
 

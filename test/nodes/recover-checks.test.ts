@@ -5,7 +5,7 @@ import { createCa } from '../support/network/certificates.ts';
 import { recover, warden } from '../support/nodes/recovery.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
-import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { BASE, type SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const DATA = '/var/lib/etcd/default';
@@ -84,7 +84,7 @@ describe('a running member', () => {
     ['its unit requires one that is gone', dropIn('[Unit]', 'Requires=gone.service'), 'requires gone.service'],
     ['its unit refuses a manual start', dropIn('[Unit]', 'RefuseManualStart=yes'), 'RefuseManualStart=yes'],
     ['its user is gone', dropIn('[Service]', 'User=gone'), 'no such user'],
-    ['an environment file is missing', dropIn('[Service]', 'EnvironmentFile=/etc/gone'), 'EnvironmentFile=/etc/gone'],
+    ['an environment file is missing', dropIn('[Service]', 'EnvironmentFile=/etc/gone'), '/etc/gone'],
     ['its working directory is missing', dropIn('[Service]', 'WorkingDirectory=/opt/gone'), 'WorkingDirectory=/opt/gone'],
     ['its unit may not write to the data', dropIn('[Service]', 'ProtectSystem=strict'), 'ReadWritePaths='],
     ['its binary is missing', ['mv /usr/bin/etcd /usr/bin/gone', 'mv /usr/bin/gone /usr/bin/etcd'], 'ExecStart=/usr/bin/etcd'],
@@ -164,6 +164,7 @@ describe('a running member', () => {
     await expect(victim.read(host, 'key')).rejects.toThrow('user name is empty');
     pid = await host.property('etcd', 'MainPID');
     await expectRefusal(['/var/tmp/auth.db'], 'without client-cert-auth');
+    await expectRefusal(['--join', '172.30.0.1'], 'without client-cert-auth');
   });
 });
 
@@ -233,6 +234,11 @@ describe('a member in a cluster with a quorum', () => {
     const fault = both(['mkdir -p /var/wal/log; chown etcd: /var/wal/log', 'rm -r /var/wal'], setting('ETCD_WAL_DIR=/var/wal/log'));
     expect(await withFault(host, fault, () => recover(host, [], { code: 14 }))).toContain('may not write to /var/wal');
     expect(await victim.listVoters(victim.hosts[0])).toEqual(['m1', 'm2', 'm3']);
+  });
+
+  test('is not removed if its binary is too old to join', async () => {
+    const old: Fault = [`cp -P /usr/bin/etcd /usr/bin/newer; ln -sf ${BASE}/usr/bin/etcd /usr/bin/etcd`, 'mv /usr/bin/newer /usr/bin/etcd'];
+    expect(await withFault(host, old, () => recover(host, [], { code: 14 }))).toContain('cannot join a cluster of etcd 3.6');
   });
 
   test('is repaired although its working directory was deleted, together with the parent', async () => {

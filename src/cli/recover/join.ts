@@ -19,7 +19,7 @@ export async function join(call: Call, decision: JoinDecision, host: string): Pr
   };
   let journal = start === 'resume' && last?.mode === 'join' ? last : await newRun();
   const takeBack = start === 'take-back' ? takeBackSteps(last!, recorded) : [];
-  const checked = await checkJoin(journal, situation && (situation.disk?.databaseBytes ?? 0), context);
+  const checked = await checkJoin(journal, situation, context);
   const screen = await joinScreen(call, decision, { ...checked, journal, steps: [...takeBack, ...joinSteps(journal)] });
   const answer = await ask(call, screen, { what: `stop ${member.name} and join it to the recovered cluster` });
   if (!Array.isArray(answer)) return answer;

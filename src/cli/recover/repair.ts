@@ -20,7 +20,7 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
   let warnings: string[];
   try {
     const databaseBytes = Math.max(...call.findings.situation!.quorum!.view.members.map(({ status }) => status?.dbSize ?? 0));
-    warnings = await checkHost(member, { joins: true, databaseBytes }, context);
+    warnings = await checkHost(member, { joins: true, databaseBytes, sightings: call.findings.situation!.sightings }, context);
   } catch (error) {
     await task.close();
     throw error;

@@ -1,6 +1,7 @@
 /** Finds the member that a recovery works on, and checks that this host can stop and start it. */
 import { resolve } from 'node:path';
 import type { ClusterConfig } from '../../config/types.ts';
+import { releaseOf } from '../../doctor/upgrade/releases.ts';
 import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { hasData } from '../../local-data/data-dir.ts';
@@ -20,6 +21,7 @@ import { readTlsFile } from '../../platform/start/tls-files.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
 import { refused } from '../../restore/errors.ts';
+import type { Sighting } from '../../succession/sightings.ts';
 import { command } from '../../util/quote.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
@@ -169,6 +171,8 @@ export interface HostCheck {
   readonly joins: boolean;
   /** The size of the new database, if it is known already. */
   readonly databaseBytes?: number | undefined;
+  /** The members that respond, for a member that joins. */
+  readonly sightings?: readonly Sighting[] | undefined;
   /** The recovery may have moved the old data, and written the new data. */
   readonly isResumed?: boolean;
 }
@@ -184,7 +188,7 @@ const API_SERVER_CERTIFICATES = ['apiserver', 'apiserver-etcd-client'].map((name
  */
 export async function checkHost(
   member: LocalMember,
-  { joins, databaseBytes = 0, isResumed = false }: HostCheck,
+  { joins, databaseBytes = 0, sightings = [], isResumed = false }: HostCheck,
   { cluster, signal, now }: Pick<RecoverContext, 'cluster' | 'signal' | 'now'>,
 ): Promise<string[]> {
   const service = serviceOf(member);
@@ -208,7 +212,20 @@ export async function checkHost(
       : `${fixes}. If etcd is down for this reason, it may need no recovery: \`etcd-warden doctor\` shows that`;
     throw new WardenError(first.code === 'disk-full' && !joins ? 'disk-full' : 'refused', first.message, { hint });
   }
+  refuseOlderBinary(member, facts.binary?.version, sightings);
   // A member that joins is reached at its advertised address, like the one that it joins.
   await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
   return found.map(({ message, hint }) => `${message}: ${hint}`);
+}
+
+/** The cluster version is the oldest release among the members, and etcd exits if that is later than its own. */
+function refuseOlderBinary({ label, localUrl, clientUrl }: LocalMember, version: string | undefined, sightings: readonly Sighting[]): void {
+  const others = sightings.filter(({ endpoint }) => ![localUrl, clientUrl].includes(endpoint));
+  const minors = others.flatMap(({ status }) => releaseOf(status?.version ?? '')?.minor ?? []);
+  const [own, oldest] = [releaseOf(version ?? '')?.minor, Math.min(...minors)];
+  if (own !== undefined && minors.length > 0 && own < oldest)
+    throw refused(
+      `${label} starts etcd ${version}, which cannot join a cluster of etcd 3.${oldest}`,
+      `install etcd 3.${oldest} on this host`,
+    );
 }
