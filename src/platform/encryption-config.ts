@@ -58,11 +58,7 @@ export async function findApiServerFile(urls: readonly string[], signal: AbortSi
   const isOurs = (argv: readonly string[]): boolean =>
     basename(argv[0] ?? '') === API_SERVER && usesCluster(flagOf(argv, 'etcd-servers'), urls);
   const running = (await listProcesses(root, signal)).find(({ argv }) => isOurs(argv));
-  const manifests = (await readManifestFiles(root)).filter(({ text }) => text?.includes(API_SERVER) === true);
-  const pods = await Promise.all(manifests.map(({ text = '' }) => parsePod(text)));
-  const pod = pods
-    .flatMap(({ containers, volumes }) => containers.map((each) => ({ ...commandOf(each), view: viewOfContainer(each, volumes, root) })))
-    .find(({ argv }) => isOurs(argv));
+  const pod = (await containersIn(await readManifestFiles(root), root)).find(({ argv }) => isOurs(argv));
   const argv = (running ?? pod)?.argv;
   if (argv === undefined) return undefined;
   const inside = flagOf(argv, FLAG);
@@ -70,6 +66,26 @@ export async function findApiServerFile(urls: readonly string[], signal: AbortSi
   const onHost = pod?.view.toHost(inside);
   const viaProcess = running && join(root, 'proc', String(running.pid), isAbsolute(inside) ? 'root' : 'cwd', inside);
   return { path: onHost ?? inside, text: (await readWithTimeout(viaProcess)) ?? (await readWithTimeout(onHost && join(root, onHost))) };
+}
+
+/**
+ * Returns the host paths of the encryption configurations that the API servers in these static pod manifests use.
+ * @returns undefined if there is no API server among them
+ */
+export async function pathsInManifests(manifests: readonly { readonly text: string }[]): Promise<string[] | undefined> {
+  const servers = (await containersIn(manifests, '/')).filter(({ argv }) => basename(argv[0] ?? '') === API_SERVER);
+  if (servers.length === 0) return undefined;
+  return servers.flatMap(({ argv, view }) => {
+    const inside = flagOf(argv, FLAG);
+    return inside === '' ? [] : (view.toHost(inside) ?? inside);
+  });
+}
+
+async function containersIn(manifests: readonly { readonly text: string | undefined }[], root: string) {
+  const pods = await Promise.all(manifests.flatMap(({ text }) => (text?.includes(API_SERVER) === true ? parsePod(text) : [])));
+  return pods.flatMap(({ containers, volumes }) =>
+    containers.map((each) => ({ ...commandOf(each), view: viewOfContainer(each, volumes, root) })),
+  );
 }
 
 function flagOf(argv: readonly string[], name: string): string {

@@ -2,8 +2,10 @@
  * Finds the files that an API server needs among those stored with a backup. This must happen while they are read,
  * because stored files are encrypted. The contents never leave the memory of this process.
  */
+import { basename } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
+import { pathsInManifests } from '../../platform/encryption-config.ts';
 
 interface ControlPlaneFile {
   readonly path: string;
@@ -15,14 +17,19 @@ const MAX_FILE_BYTES = 2 ** 20;
 /** Matches the paths of kubeadm, then those of RKE2 and k3s. `pki/etcd/ca.crt` is a different CA. */
 const CA_PATH = /\/pki\/ca\.crt$|\/server\/tls\/server-ca\.crt$/;
 const SERVICE_ACCOUNT_KEY_PATH = /\/pki\/sa\.(?:pub|key)$|\/server\/tls\/service(?:\.current)?\.key$/;
-/** Matches the flag in a static Pod manifest, or in the RKE2 or k3s configuration. */
-const ENCRYPTION_CONFIG_FLAG = /encryption-provider-config[=:]\s*["']?([^\s"',]+)/;
+/** The kubelet reads every file in this directory that is not hidden. */
+const POD_MANIFEST_PATH = /\/(?:pod-)?manifests\/[^./][^/]*$/;
+/** Matches the flag outside of comments, as in a systemd unit, or in the RKE2 or k3s configuration. */
+const ENCRYPTION_CONFIG_FLAG = /^[^#\n]*?encryption-provider-config(?:[=:] *| +)["']?(\/[^\s"',\]]+)/m;
+/** RKE2 and k3s pass this file to their API server without a visible flag. */
+const RANCHER_CONFIG_PATH = /\/server\/cred\/encryption-config\.json$/;
 
 export class ControlPlaneFiles {
   readonly caCertificates: ControlPlaneFile[] = [];
   readonly accountKeys: ControlPlaneFile[] = [];
-  readonly #configurations: ControlPlaneFile[] = [];
-  /** The paths at which API servers expect their configuration. A path in a container can differ from the host path. */
+  /** Includes outdated copies, which are often next to the file in use. */
+  readonly configurations: ControlPlaneFile[] = [];
+  readonly #manifests: ControlPlaneFile[] = [];
   readonly #referencedPaths = new Set<string>();
   readonly #paths = new Set<string>();
 
@@ -33,8 +40,9 @@ export class ControlPlaneFiles {
     const file = { path, text };
     if (CA_PATH.test(path)) this.caCertificates.push(file);
     else if (SERVICE_ACCOUNT_KEY_PATH.test(path)) this.accountKeys.push(file);
-    else if (mayBeConfiguration(text)) this.#configurations.push(file);
-    const named = ENCRYPTION_CONFIG_FLAG.exec(text)?.[1];
+    else if (mayBeConfiguration(text)) this.configurations.push(file);
+    else if (POD_MANIFEST_PATH.test(path) && text.includes('kube-apiserver')) this.#manifests.push(file);
+    const named = RANCHER_CONFIG_PATH.test(path) ? path : ENCRYPTION_CONFIG_FLAG.exec(text)?.[1];
     if (named !== undefined) this.#referencedPaths.add(named);
   }
 
@@ -46,20 +54,18 @@ export class ControlPlaneFiles {
     return this.#paths.has(path);
   }
 
-  /**
-   * Returns the encryption configuration in use. Copies of older configurations are often next to it.
-   * @returns several if it cannot be determined which one the API server uses
-   */
-  configurations(): readonly ControlPlaneFile[] {
-    const all = this.#configurations;
-    const exact = all.filter(({ path }) => this.#referencedPaths.has(path));
-    if (exact.length > 0) return exact;
-    const names = new Set([...this.#referencedPaths].map(baseName));
-    const sameName = all.filter(({ path }) => names.has(baseName(path)));
-    return sameName.length > 0 ? sameName : all;
+  /** Returns all encryption configurations, for a recovery to try. Those with a name that any stored setting has come first. */
+  candidates(): readonly ControlPlaneFile[] {
+    const names = [...this.#referencedPaths].map((path) => basename(path));
+    const rank = ({ path }: ControlPlaneFile): number => Number(this.#referencedPaths.has(path)) + Number(names.includes(basename(path)));
+    return this.configurations.toSorted((a, b) => rank(b) - rank(a));
   }
-}
 
-function baseName(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1);
+  /**
+   * Returns the paths that the stored settings of the API server name. A static pod manifest takes precedence, because
+   * kubeadm leaves copies of older manifests and of its own configuration behind.
+   */
+  async namedPaths(): Promise<readonly string[]> {
+    return (await pathsInManifests(this.#manifests)) ?? [...this.#referencedPaths];
+  }
 }

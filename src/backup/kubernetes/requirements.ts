@@ -75,6 +75,11 @@ export async function findRequirements(
       );
     for (const { path, what, outcome } of needs?.files ?? [])
       if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
+    if (needs?.configuration?.stored === 'no' && cluster.kubernetes.checkFiles)
+      warn(
+        'encryption-config-not-stored',
+        `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: add it to backup.files, or set kubernetes.checkFiles: false if you keep it elsewhere`,
+      );
     if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
     return needs;
   } catch (error) {
@@ -174,13 +179,27 @@ async function findConfiguration(options: RequirementsOptions): Promise<FoundCon
   }
 }
 
-/** The stored files decide only if this host has no API server of the cluster, because they can be outdated copies. */
+/**
+ * Only the file that the API server names counts. The stored settings name it if this host has no API server of the
+ * cluster.
+ */
 async function findUsedFile({ urls, files, context }: RequirementsOptions): Promise<Awaited<ReturnType<typeof readConfigured>>> {
-  const stored = files?.configurations() ?? [];
-  const { path, text } = (await findApiServerFile(urls, context.signal)) ?? {};
-  if (path === undefined) return stored;
-  if (text === undefined) return stored.length > 0 ? stored : `${path}, which the API server uses, cannot be read`;
-  return [stored.find((copy) => copy.text === text) ?? { path, text }];
+  const stored = files?.configurations ?? [];
+  const used = await findApiServerFile(urls, context.signal);
+  if (used !== undefined && used.path === undefined) return 'the API server has no --encryption-provider-config';
+  const named = used?.path === undefined ? ((await files?.namedPaths()) ?? []) : [used.path];
+  // A container may have the files of its host under a prefix, such as /host.
+  const [root = ''] = files?.paths.flatMap((path) => /^(.+)\/etc\/kubernetes\/manifests\//.exec(path)?.[1] ?? []) ?? [];
+  const direct = stored.filter(({ path }) => named.includes(path));
+  const exact = direct.length > 0 ? direct : stored.filter(({ path }) => named.some((each) => root + each === path));
+  // A symlink or a mount can store the same file under another path.
+  if (used?.text !== undefined)
+    return [[...exact, ...stored].find(({ text }) => text === used.text) ?? { path: named[0]!, text: used.text }];
+  if (exact.length > 0) return exact;
+  if (named.length > 0)
+    return `${named[0]}, which the API server uses, ${used === undefined ? '' : 'cannot be read and '}is not stored with the backup`;
+  if (stored.length === 0) return [];
+  return `no --encryption-provider-config of an API server names ${stored[0]!.path}: if it is in use, set kubernetes.encryptionConfig`;
 }
 
 /**

@@ -75,13 +75,9 @@ export async function tryEncryption({ path, text }: EncryptionFile, read: DataRe
 
 /** The file that the API server used comes first. An older copy beside it may fit older data. */
 function encryptionFilesIn({ name, files }: FileSet): EncryptionFile[] {
-  const found = (include: (path: string) => boolean): EncryptionFile[] => {
-    const sorter = new ControlPlaneFiles();
-    for (const [path, { content }] of files) if (include(path)) sorter.add(path, content);
-    return sorter.configurations().map((file) => ({ ...file, from: name }));
-  };
-  const used = found(() => true);
-  return [...used, ...found((path) => !path.includes('/manifests') && !used.some((file) => file.path === path))];
+  const sorter = new ControlPlaneFiles();
+  for (const [path, { content }] of files) sorter.add(path, content);
+  return sorter.candidates().map((file) => ({ ...file, from: name }));
 }
 
 /** Whether a set has the CA of another cluster, so that none of its files can be trusted to fit. */

@@ -8,7 +8,7 @@ import type { Manifest, NeededKey } from '../../../src/format/types.ts';
 import { isEveryVariantTested, program, variants } from '../../../tools/programs.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
-import { configurationText, testKey, type TestKey } from '../../support/kubernetes/encrypted-values.ts';
+import { apiServerManifest, configurationText, testKey, type TestKey } from '../../support/kubernetes/encrypted-values.ts';
 import { startKmsPlugin } from '../../support/kubernetes/kms-plugin.ts';
 import { startApiserver, type Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
 import { run } from '../../support/processes.ts';
@@ -39,6 +39,10 @@ async function controlPlane(name: string) {
   const kubernetesDirectory = join(directory, name, 'etc/kubernetes');
   const path = join(kubernetesDirectory, 'enc/enc.yaml');
   mkdirSync(join(kubernetesDirectory, 'enc'), { recursive: true });
+  mkdirSync(join(kubernetesDirectory, 'manifests'));
+  const nameInManifest = (file?: string): void =>
+    writeFileSync(join(kubernetesDirectory, 'manifests/kube-apiserver.yaml'), apiServerManifest(file));
+  nameInManifest(path);
   const identity = join(directory, name, 'identity.txt');
   await run(program('age-keygen'), ['-o', identity]);
   const recipient = /age1\w+/.exec(readFileSync(identity, 'utf8'))![0];
@@ -53,8 +57,10 @@ async function controlPlane(name: string) {
     machine: kubernetesDirectory,
     output: join(directory, name, 'product'),
     warden,
+    nameInManifest,
     configure: (text: string) => writeFileSync(path, text),
-    start: () => startApiserver({ etcd: cluster.endpoints, flags: [`--encryption-provider-config=${path}`, `--etcd-prefix=/${name}`] }),
+    start: (file = path) =>
+      startApiserver({ etcd: cluster.endpoints, flags: [`--encryption-provider-config=${file}`, `--etcd-prefix=/${name}`] }),
     async backedUp(): Promise<{ manifest: Manifest; keys: readonly NeededKey[]; errLines: string }> {
       const backup = await warden('backup');
       expect(backup.code, backup.stdout + backup.stderr).toBe(0);
@@ -161,6 +167,31 @@ describe.each(PROVIDERS)('%s', (kind) => {
       ).toEqual([]);
     }
   });
+});
+
+test('only the file that the API server names is tested, and the backup says if that file is not stored', async () => {
+  const it = await controlPlane('named');
+  const used = join(directory, 'named/enc.yaml');
+  writeFileSync(used, configurationText([{ resources: ['secrets'], keys: [testKey('aescbc', 'used')] }]));
+  it.configure(configurationText([{ resources: ['secrets'], keys: [testKey('aescbc', 'stale')], identity: false }]));
+  it.nameInManifest(used);
+  const codesOf = ({ warnings }: Manifest): string[] => warnings.map(({ code }) => code).filter((code) => code.startsWith('encryption-'));
+  {
+    await using server = await it.start(used);
+    await writeSecrets(server, 'secret', 2);
+    const { manifest, keys } = await it.backedUp();
+    expect(manifest.kubernetes?.configuration).toMatchObject({ path: used, stored: 'no' });
+    expect(keys).toMatchObject([{ key: 'used', tried: 2 }]);
+    expect(codesOf(manifest)).toEqual(['encryption-config-not-stored']);
+  }
+  const stopped = await it.backedUp();
+  expect(codesOf(stopped.manifest)).toEqual(['encryption-keys-untried']);
+  expect(stopped.errLines).toContain(`${used}, which the API server uses, is not stored with the backup`);
+
+  it.nameInManifest();
+  const unnamed = await it.backedUp();
+  expect(codesOf(unnamed.manifest)).toEqual(['encryption-keys-untried']);
+  expect(unnamed.errLines).toContain(`no --encryption-provider-config of an API server names ${it.path}`);
 });
 
 test.runIf(isEveryVariantTested())('a KMS plugin is reported with its key, because only the plugin can decrypt', async () => {

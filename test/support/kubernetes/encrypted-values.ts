@@ -3,6 +3,7 @@
  * test/fixtures/encrypted-values.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
+import { basename, dirname } from 'node:path';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 
 export interface TestKey {
@@ -47,4 +48,16 @@ export function configurationText(
       ],
     })),
   });
+}
+
+/** Returns a static pod manifest whose API server reads this file of the host through a mount. */
+export function apiServerManifest(configuration?: string): string {
+  const flags = configuration === undefined ? [] : [`--encryption-provider-config=/config/${basename(configuration)}`];
+  const container = {
+    name: 'kube-apiserver',
+    command: ['kube-apiserver', ...flags],
+    volumeMounts: [{ name: 'keys', mountPath: '/config' }],
+  };
+  const volumes = [{ name: 'keys', hostPath: { path: dirname(configuration ?? '/etc/kubernetes/enc') } }];
+  return JSON.stringify({ apiVersion: 'v1', kind: 'Pod', spec: { containers: [container], volumes } });
 }
