@@ -9,6 +9,7 @@ import { withNewBackup } from '../catalog/assemble.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
 import { detectGeneration, earlierLineages } from '../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
+import { lapsesOf } from '../catalog/safeguards.ts';
 import { loadSigner, trustOf } from '../catalog/signing/settings.ts';
 import { type Catalog } from '../catalog/types.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
@@ -89,6 +90,8 @@ export interface BackupRequest extends HistoryRequest {
   readonly freeUpSpace?: boolean | undefined;
   /** A manual backup waits until another process has finished its backup or other work on the members. */
   readonly manual?: boolean | undefined;
+  /** The backup is meant to lack the encryption, signature or host files that earlier ones had. */
+  readonly acceptLessProtection?: boolean | undefined;
 }
 
 interface TakenBackup {
@@ -287,7 +290,8 @@ class BackupRun {
       const assignment = assignLineage(catalog, view, request, randomBytes);
       if (await this.#isSlotServed(backupsOfCluster(catalog, hex(view.clusterId))))
         return { result: skippedResult(cluster.name, this.#warnings) };
-      if (waitedFor !== undefined && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
+      const mayReuse = waitedFor !== undefined && request.acceptLessProtection !== true;
+      if (mayReuse && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
         return { result: resultOfConcurrentBackup(assignment.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
       await afterListing?.(catalog);
       const locked = { ...context, signal: AbortSignal.any([signal, this.#lock.signal]) };
@@ -398,6 +402,8 @@ class BackupRun {
         files: storedFiles,
         kubernetes,
       };
+      this.#signer = this.#openSigner();
+      this.#warnOfLapses(catalog, storedFiles);
       const manifest = this.#buildManifest(id, taken, view, logger);
       const [{ results, acceptances }] = await Promise.all([
         this.#publish(context, catalog, manifest, key, taken, files),
@@ -411,9 +417,10 @@ class BackupRun {
       const isTrusted = this.#signer !== undefined || trustOf(cluster) === undefined;
       const canReuseCatalog =
         !this.#hasRemoved && isTrusted && outcome === 'complete' && catalog.unreachable.length === 0 && !('failure' in attempt.scanResult);
+      const isIntact = result.suspect === undefined && result.warnings.every(({ code }) => code !== 'files-missing');
       return {
         result,
-        catalog: canReuseCatalog && result.suspect === undefined ? withNewBackup(catalog, manifest, acceptances) : undefined,
+        catalog: canReuseCatalog && isIntact ? withNewBackup(catalog, manifest, acceptances, this.#signer !== undefined) : undefined,
       };
     } finally {
       proof.close();
@@ -435,6 +442,26 @@ class BackupRun {
     if (release !== undefined) this.#warn('etcd-too-new', release);
     const { limits } = await reviewKeptKeys(catalog.backups, this.#runContext.cluster, signal);
     for (const { message } of limits) this.#warn('encryption-key-removed', message);
+  }
+
+  #warnOfLapses({ backups }: Catalog, files: Manifest['files']): void {
+    const { request, cluster, context } = this.#runContext;
+    const { recipients, identity } = cluster.encryption;
+    const safeguards = { encrypted: recipients.length > 0, signed: this.#signer !== undefined, files };
+    const lapses = request.acceptLessProtection === true ? [] : lapsesOf(backups, safeguards);
+    // The next backup inherits them, and a manifest keeps only the first warnings.
+    this.#warnings.unshift(...lapses);
+    for (const { code, message } of lapses) context.logger.warn({ code }, message);
+    if (recipients.length === 0 && identity !== undefined)
+      this.#warn(
+        'not-encrypted',
+        'the backup is not encrypted: encryption.identity only decrypts, so set encryption.recipients (--recipients) too',
+      );
+    if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)
+      this.#warn(
+        'not-signed',
+        'the backup is not signed, so restores ignore it: signing.trusted only verifies, so set signing.key (--signing-key-file) too',
+      );
   }
 
   async #findKubernetesRequirements(
@@ -571,7 +598,6 @@ class BackupRun {
       { revision: String(head.revision), bytes: encoded.plainBytes, streamMs: Math.round(streamMs) },
       LOG_MESSAGES.snapshotChecked,
     );
-    this.#signer = this.#openSigner();
     const manifest = composeManifest(taken, {
       id,
       cluster: cluster.name,

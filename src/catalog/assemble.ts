@@ -57,8 +57,9 @@ function combineBackups(
 /**
  * Adds a backup that all its stores have just confirmed, so that the stores need not be listed again.
  * @param acceptances the acceptances that were written with the backup
+ * @param isSigned the signature is added only when the manifest is encoded
  */
-export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances: readonly Acceptance[]): Catalog {
+export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances: readonly Acceptance[], isSigned = false): Catalog {
   const { id, cluster, stores, proof, keyCount } = manifest;
   const assessment = evaluateDifference(manifest, { suspect: manifest.suspect, proof }, 0);
   const { suspect } = assessment;
@@ -66,7 +67,7 @@ export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances:
   const copies = stores.map((store): Copy => {
     return { store, manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified };
   });
-  const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [] };
+  const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
   const backup = { id, cluster, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...facts } as const;
   return { ...catalog, ...combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]) };
 }
@@ -152,6 +153,7 @@ function assembleBackup(
     ...(intactStores.size === 0 || isComplete ? {} : { incompleteOn }),
     ...(differs ? { manifestsDiffer: true } : {}),
     unasked: stores.filter((store) => !queried.has(store)),
+    ...(facts.some(({ check }) => check?.objects !== undefined && check.signature !== undefined) && { signedLater: true }),
     held: holdIn(facts),
     ...assessment,
     proof,

@@ -3,6 +3,7 @@ import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import { sourcesOf } from './copies.ts';
 import { retentionBackup, retentionView } from './retention-view.ts';
+import { lastOfTheirKind } from './safeguards.ts';
 import type { Backup, Catalog } from './types.ts';
 
 /**
@@ -25,7 +26,10 @@ export function wantedOn(catalog: Catalog, store: string, policy: ClusterPolicy,
         backup.copies.some(({ verified }) => verified),
       ),
     ),
-    pins: obtainable.filter((backup) => backup.held !== undefined && !isKeptLonger(backup)).map(({ id }) => ({ id, reason: 'held' })),
+    pins: [
+      ...obtainable.filter((backup) => backup.held !== undefined && !isKeptLonger(backup)).map(({ id }) => ({ id, reason: 'held' })),
+      ...lastOfTheirKind({ ...catalog, backups: obtainable }, ({ copies }) => copies.filter(({ manifest }) => manifest === 'present')),
+    ],
     policy: own,
   });
 }

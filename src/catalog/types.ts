@@ -53,6 +53,10 @@ export interface Backup {
   readonly incompleteOn?: readonly string[];
   /** Intended stores whose retention rules do not keep the backup, and which therefore have no copy. Absent if there are none. */
   readonly pruned?: readonly string[];
+  /** The stores that lack this backup although their change log needs it. See src/changes/store-bases.ts. */
+  readonly baseFor?: readonly string[];
+  /** The backup has a signature outside `manifest`, such as from `sign`. Signatures are verified only if there are trusted keys. */
+  readonly signedLater?: true;
   /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;

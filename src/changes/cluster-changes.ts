@@ -6,8 +6,12 @@ import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { KeptChanges } from './retention.ts';
 import { readStoredChanges, type StoredChanges, type StoredSegment } from './segments/stored-segments.ts';
+import { withBaseBackups } from './store-bases.ts';
 
-export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {}
+export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {
+  /** The stores that hold the change log, but are configured to get no backups. */
+  readonly withoutBackups?: readonly string[];
+}
 
 /** Stores that could not be listed before are not queried again. */
 type Listed = Pick<Catalog, 'cluster' | 'unreachable'>;
@@ -37,9 +41,23 @@ export async function readClusterChanges(
     const readable = all.filter(({ name }) => !unreachable.some(({ store }) => store === name));
     const stored = await readStoredChanges(readable, cluster, context.signal);
     const failed = new Set([...unreachable, ...stored.unreachable].map(({ store }) => store));
-    const holders = keepMs === undefined ? [] : (settings?.changes.stores ?? []);
-    return { ...stored, keepMs, ...(holders.length > 0 && holders.every((name) => failed.has(name)) && { unknownOn: holders }) };
+    const configured = keepMs === undefined ? [] : (settings?.changes.stores ?? []);
+    const isHolder = (name: string): boolean => configured.includes(name) || stored.segments.some((each) => each.stores.includes(name));
+    const withoutBackups = configured.filter((name) => settings?.backup.stores.includes(name) === false);
+    const holders = stores.map(({ name }) => name).filter((name) => !failed.has(name) && !withoutBackups.includes(name) && isHolder(name));
+    const isUnknown = configured.length > 0 && configured.every((name) => failed.has(name));
+    return { ...stored, keepMs, holders, withoutBackups, ...(isUnknown && { unknownOn: configured }) };
   });
+}
+
+/** Like {@link readClusterChanges}, and marks in the catalog which base backups the stores lack. */
+export async function readChangesAndBases(
+  stores: readonly Store[],
+  catalog: Catalog,
+  context: ChangesContext & Pick<JobContext, 'now'>,
+): Promise<{ readonly catalog: Catalog; readonly changes: ClusterChanges | undefined }> {
+  const changes = await readClusterChanges(stores, catalog, context);
+  return { catalog: withBaseBackups(catalog, changes, context.now().getTime()), changes };
 }
 
 /** Also opens the stores that hold only the change log, unless the command is restricted to certain stores. */

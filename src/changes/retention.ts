@@ -9,7 +9,7 @@ import { coverage, type Segment } from './segments/segments.ts';
 import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
 import { contestedIdsOf } from '../catalog/history/successions.ts';
 
-type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'>;
+type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'> & { readonly stores?: readonly string[] };
 
 export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
@@ -17,6 +17,8 @@ export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly keepMs: number | undefined;
   /** The stores of the change log, if none of them could be listed. */
   readonly unknownOn?: readonly string[];
+  /** The listed stores that hold both backups and the change log. */
+  readonly holders?: readonly string[];
 }
 
 /** Allows for clock skew between stores and hosts. */
@@ -42,8 +44,12 @@ export function neededBackups(
   return [...lineages].flatMap((lineage) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
     if (since === undefined) return [];
-    const ranges = unknownOn === undefined ? coverage(segments.filter((segment) => segment.lineage === lineage)) : [ALL_REVISIONS];
-    const needed = neededBases(basesOn(catalog, store, lineage), ranges, since, stepMs);
+    const recorded = segments.filter((segment) => segment.lineage === lineage);
+    const ranges = unknownOn === undefined ? coverage(recorded) : [ALL_REVISIONS];
+    const bases = basesOn(catalog, store, lineage);
+    // After a hole in its own change log, the store needs a base that the others do not.
+    const own = coverage(recorded.filter(({ stores }) => stores?.includes(store)));
+    const needed = new Set([...neededBases(bases, ranges, since, stepMs), ...neededBases(bases, own, since)]);
     return catalog.backups
       .filter(({ id }) => needed.has(id))
       .map(({ id, asOfMs }) => ({ id, reason: `needed by changes since ${new Date(asOfMs).toISOString().slice(0, 19)}Z` }));
@@ -120,7 +126,7 @@ function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBack
  * another history had replaced it by then. Only backups are used, because their times are checked against each other.
  * The time of a segment may come from a wrong clock, and its name may be forged.
  */
-function windowStart(
+export function windowStart(
   catalog: Catalog,
   segments: readonly ListedSegment[],
   lineage: string,

@@ -25,7 +25,17 @@ const fullManifest: Required<Manifest> = {
   history: { relation: 'same', raftIndex: '1', records: ['41.0:09af'] },
   warnings: [{ code: 'x', message: 'x' }],
   imported: { name: 'x', sha256: 'd'.repeat(64), modified: '2026-11-22T10:00:00.123Z', members: 1, undated: true },
-  files: { host: 'x', paths: ['/etc/x'], count: 1, plainBytes: 1, bytes: 1, sha256: 'd'.repeat(64), crc32: '0123abcd', stores: ['vault'] },
+  files: {
+    host: 'x',
+    paths: ['/etc/x'],
+    caKeys: ['/etc/x/ca.key'],
+    count: 1,
+    plainBytes: 1,
+    bytes: 1,
+    sha256: 'd'.repeat(64),
+    crc32: '0123abcd',
+    stores: ['vault'],
+  },
   kubernetes: {
     configuration: { host: 'x', path: '/etc/x', stored: 'yes' },
     untried: 'x',

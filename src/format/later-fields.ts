@@ -6,7 +6,8 @@ import type { Manifest } from './types.ts';
 
 /** Counts how many of these fields the manifest has. */
 export function countLaterFields({ files, follows, imported, disagreement, kubernetes, voters }: Manifest): number {
-  return [files, follows, imported?.undated, disagreement?.wrong, kubernetes, voters].filter((field) => field !== undefined).length;
+  return [files, files?.caKeys, follows, imported?.undated, disagreement?.wrong, kubernetes, voters].filter((field) => field !== undefined)
+    .length;
 }
 
 /** Returns the manifest without the later fields that the other manifest lacks. */
@@ -14,7 +15,7 @@ export function comparableWith(manifest: Manifest, other: Manifest): object {
   const { files, follows, imported, disagreement, kubernetes, voters } = manifest;
   return {
     ...manifest,
-    files: other.files && files,
+    files: other.files && files && { ...files, caKeys: other.files.caKeys && files.caKeys },
     follows: other.follows && follows,
     disagreement: disagreement && { ...disagreement, wrong: other.disagreement?.wrong && disagreement.wrong },
     kubernetes: other.kubernetes && kubernetes,

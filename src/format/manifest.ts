@@ -129,6 +129,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
     record<NonNullable<Manifest['files']>>({
       host: text,
       paths: list(text, MAX_FILE_PATHS),
+      caKeys: optional(list(text, MAX_FILE_PATHS)),
       count: integer,
       plainBytes: integer,
       bytes: integer,
@@ -188,7 +189,11 @@ export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
   }
   // The paths can be dropped, because the file archive also contains them.
   if (bytes.length > MANIFEST_MAX_BYTES && sanitized.files !== undefined)
-    bytes = serialize({ ...sanitized, warnings: truncateWarnings(sanitized.warnings, 0), files: { ...sanitized.files, paths: [] } });
+    bytes = serialize({
+      ...sanitized,
+      warnings: truncateWarnings(sanitized.warnings, 0),
+      files: { ...sanitized.files, paths: [], caKeys: [] },
+    });
   if (bytes.length > MANIFEST_MAX_BYTES && sanitized.kubernetes !== undefined) {
     const { kubernetes: _, ...rest } = sanitized;
     bytes = serialize({ ...rest, warnings: truncateWarnings(sanitized.warnings, 0) });

@@ -128,6 +128,8 @@ export interface StoredFiles {
   readonly host: string;
   /** The paths as configured. A very long list is truncated. */
   readonly paths: readonly string[];
+  /** The paths of the CA keys among the files. Absent if there are none, and in old manifests. */
+  readonly caKeys?: readonly string[];
   /** The number of files, directories and links. */
   readonly count: number;
   /** The total size of the files' content. */

@@ -59,6 +59,34 @@ export function neededBases(
 }
 
 /**
+ * Returns what a store with `held` must add from `others` to restore every recorded revision from `from` on that any of
+ * them can restore. A backup that only shortens the replay is not added.
+ */
+export function basesToAdd<B extends BaseBackup>(
+  held: readonly B[],
+  others: readonly B[],
+  ranges: readonly RevisionRange[],
+  from: bigint,
+): B[] {
+  const added: B[] = [];
+  for (const range of ranges) {
+    const reach = ({ revision }: B): bigint => (revision >= range.first - 1n && revision <= range.last ? range.last : revision);
+    const best = (bases: readonly B[], at: bigint): B | undefined => {
+      const usable = bases.filter((base) => base.first <= at && at <= reach(base));
+      // Like `neededBases`, prefer the newest backup before the revision, so that retention keeps what was added.
+      return usable.findLast(({ revision }) => revision <= at) ?? usable.at(-1);
+    };
+    for (let at: bigint | undefined = range.first > from ? range.first : from; at !== undefined && at <= range.last;) {
+      const own: B | undefined = best([...held, ...added], at);
+      const base: B | undefined = own ?? best(others, at);
+      if (base !== undefined && own === undefined) added.push(base);
+      at = base === undefined ? nextStart([...held, ...others], [], at) : reach(base) + 1n;
+    }
+  }
+  return added;
+}
+
+/**
  * Returns the base and later backups that are at most `stepMs` apart, where such backups exist. Otherwise the rules
  * could keep removing all backups between the base and the newest backups. The base, and with it the entire change log,
  * would then be kept forever.

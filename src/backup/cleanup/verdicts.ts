@@ -1,6 +1,7 @@
 /** Applies the retention rules of one store to the catalog. */
 import { hasFilesForOthers, sourcesOf } from '../../catalog/copies.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
+import { lastOfTheirKind } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type KeptChanges, neededBackups, possibleBases } from '../../changes/retention.ts';
 import type { RetentionConfig } from '../../config/types.ts';
@@ -21,8 +22,9 @@ export function retentionInputOn(
 ): RetentionInput {
   const nowMs = now.getTime();
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
+  const last = lastOfTheirKind(catalog, ({ copies }) => copies.filter((copy) => copy.store === store && copy.manifest === 'present'));
   return {
-    ...retentionView(catalog, store, needed),
+    ...retentionView(catalog, store, [...last, ...needed]),
     policy: policyOn(policy, store),
     nowMs,
     waits: waitsOn(catalog, store, policy, nowMs, changes),

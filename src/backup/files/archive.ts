@@ -19,6 +19,8 @@ export interface ArchivedFiles {
 
 /** Limits the total length of the recorded paths, so that they leave enough space in the manifest. */
 const MAX_TOTAL_PATH_LENGTH = 1024;
+/** The names in kubeadm and in cfssl. RKE2 and k3s keep their CA keys in etcd, encrypted with the server token. */
+const CA_KEY = /[/-]ca(?:\.key|-key\.pem)$|\/server\/token$/;
 
 /**
  * @param recipients at least one
@@ -36,7 +38,11 @@ export async function archiveFiles(
   const payload = createPayloadSealer(key.payloadKey);
   const compressor = createFrameCompressor(1);
   const chunks: Buffer[] = [header];
-  const reader = new FilesReader(signal, limits, onFile);
+  const caKeys: string[] = [];
+  const reader = new FilesReader(signal, limits, (path, content) => {
+    if (CA_KEY.test(path) && content.length > 0) caKeys.push(path);
+    onFile?.(path, content);
+  });
   try {
     const block = Buffer.allocUnsafeSlow(FRAME_LENGTH);
     let used = 0;
@@ -64,8 +70,9 @@ export async function archiveFiles(
   const body = Buffer.concat(chunks);
   chunks.forEach(release);
   const sums = { sha256: createHash('sha256').update(body).digest('hex'), crc32: crcHex(crc32(body)) };
+  const recorded = { paths: truncatePaths(reader.paths), ...(caKeys.length > 0 && { caKeys: truncatePaths(caKeys.toSorted()) }) };
   return {
-    object: { body, files: { host: hostname(), paths: truncatePaths(reader.paths), count, plainBytes, bytes: body.length, ...sums } },
+    object: { body, files: { host: hostname(), ...recorded, count, plainBytes, bytes: body.length, ...sums } },
     problems,
   };
 }

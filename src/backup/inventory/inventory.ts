@@ -7,8 +7,9 @@ import { unsignedBackups } from '../../catalog/find.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, readClusterChanges } from '../../changes/cluster-changes.ts';
-import { recoveryWindow, type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
+import { type ClusterChanges, readChangesAndBases } from '../../changes/cluster-changes.ts';
+import { type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
+import { promisedWindow } from '../../changes/store-bases.ts';
 import { runGaps } from '../../config/formats/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -116,11 +117,12 @@ export async function takeInventory(
   clusterId?: string,
 ): Promise<BackupInventory> {
   const { config, now } = context;
-  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
+  const listed = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(config),
     timeoutMs: graceMs === undefined ? undefined : () => graceMs,
   });
-  const changes = cluster.changes.keepMs === undefined ? undefined : await readClusterChanges(stores, catalog, context);
+  const { catalog, changes } =
+    cluster.changes.keepMs === undefined ? { catalog: listed } : await readChangesAndBases(stores, listed, context);
   const names = stores.map(({ name }) => name);
   const { retention: policy, backup } = cluster;
   const verification = verificationPolicy(cluster, now());
@@ -181,7 +183,7 @@ export function inventoryOf(
   const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
   const unsigned = unsignedBackups(catalog);
-  const window = changes && recoveryWindow(catalog, changes.segments);
+  const window = changes && promisedWindow(catalog, changes, now.getTime());
   return {
     ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
     backups: { complete: count('complete'), partial: count('partial'), damaged: count('damaged') },

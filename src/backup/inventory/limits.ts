@@ -1,4 +1,5 @@
 /** Finds what keeps intact backups from being a complete protection. Commands and the daemon report each limit as a finding. */
+import { hasLapse, isEncrypted, type Lapse, LAPSES } from '../../catalog/safeguards.ts';
 import { type Backup, isImported, isProved } from '../../catalog/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newerSchema, type Versioned } from '../../mvcc/schema.ts';
@@ -12,7 +13,9 @@ export interface BackupLimit {
     | 'encryption-key-missing'
     | 'encryption-key-removed'
     | 'backups-dropped'
-    | 'backups-hidden';
+    | 'backups-hidden'
+    | 'base-backup-missing'
+    | Lapse['code'];
   readonly subject?: string;
   readonly message: string;
 }
@@ -25,7 +28,7 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
   const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && backup.state !== 'damaged');
   if (newest === undefined) return [];
   const { id, manifest, timeMs } = newest;
-  const limits: BackupLimit[] = [];
+  const limits = [...lapseLimits(backups, newest), ...baseLimits(backups)];
   const v2 = manifest.warnings.find(({ code }) => code === 'v2-data-not-backed-up');
   if (v2 !== undefined) limits.push({ code: 'v2-data-not-backed-up', message: v2.message });
   const release = newerReleaseWarning(manifest);
@@ -38,6 +41,28 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
       message: `the database is too large to prove ${id} or any later backup: ${manifest.unproved.reason}; set proof.window to a quiet time, or raise proof.maxStall`,
     });
   return limits;
+}
+
+/** A backup in plain text stays readable after encryption has resumed. */
+function lapseLimits(backups: readonly Backup[], newest: Backup): BackupLimit[] {
+  const limits = LAPSES.flatMap((code): BackupLimit[] => {
+    const warning = newest.manifest.warnings.find((each) => each.code === code);
+    return warning === undefined ? [] : [{ code, message: `${newest.id}: ${warning.message}` }];
+  });
+  const exposed = isEncrypted(newest) ? backups.filter((backup) => hasLapse(backup, 'encryption-stopped')) : [];
+  const last = exposed.at(-1)?.id;
+  if (last === undefined) return limits;
+  const which = exposed.length === 1 ? `backup ${last} is` : `${exposed.length} backups up to ${last} are`;
+  return [...limits, { code: 'encryption-stopped', message: `encryption has resumed, but ${which} still stored in plain text` }];
+}
+
+function baseLimits(backups: readonly Backup[]): BackupLimit[] {
+  return Array.from(new Set(backups.flatMap(({ baseFor = [] }) => baseFor)), (store) => {
+    const ids = backups.flatMap(({ id, baseFor }) => (baseFor?.includes(store) === true ? id : []));
+    const more = ids.length > 1 ? ` and ${ids.length - 1} more` : '';
+    const message = `store ${store} alone cannot restore the whole recovery window: it lacks the base backup ${ids.at(-1)}${more}`;
+    return { code: 'base-backup-missing', subject: store, message };
+  });
 }
 
 /** A member runs a new release before its data has that storage version, and `restore` refuses either. */

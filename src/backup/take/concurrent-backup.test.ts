@@ -14,11 +14,12 @@ function canReuse(
     label = undefined as string | undefined,
     stores = ['disk'],
     files = [] as string[],
+    signing = {},
     accepts = undefined as string | undefined,
   } = {},
 ) {
   const manifest = sampleManifest({ revision: '100', ...fields });
-  const cluster = { backup: { stores, files, label: undefined }, encryption: { recipients: [] } } as unknown as Parameters<
+  const cluster = { backup: { stores, files, label: undefined }, encryption: { recipients: [] }, signing } as unknown as Parameters<
     typeof canReuseBackup
   >[2];
   const parent = { manifest, state: 'complete', suspect: undefined, copies: [COPY] } as unknown as Backup;
@@ -31,11 +32,13 @@ test('the backup of another process is reused if it has all the data that the me
   expect(canReuse({}, { view: clusterViewOf([memberView(1n), memberView(2n, { is: 'down' })]) })).toBe(false);
 });
 
-test('a backup is not reused if the label, a store, the files or the encryption would be missing', () => {
+test('a backup is not reused if the label, a store, the files, the signature or the encryption would be missing', () => {
   expect(canReuse({}, { label: 'before-upgrade' })).toBe(false);
   expect(canReuse({ label: 'before-upgrade' }, { label: 'before-upgrade' })).toBe(true);
   expect(canReuse({}, { stores: ['disk', 's3'] })).toBe(false);
   expect(canReuse({}, { files: ['/etc/kubernetes'] })).toBe(false);
+  expect(canReuse({}, { signing: { key: 'key' } })).toBe(false);
+  expect(canReuse({ signature: 'x' }, { signing: { key: 'key' } })).toBe(true);
   expect(canReuse({ stored: { ...sampleManifest().stored, encryption: 'age' } })).toBe(false);
 });
 

@@ -11,7 +11,7 @@ import { type LineageAssignment, observedClusterOf } from './generation.ts';
 export function canReuseBackup(
   { parent: newest, accepts }: Pick<LineageAssignment, 'parent' | 'accepts'>,
   initialView: ClusterView,
-  { backup, encryption }: Pick<ClusterConfig, 'backup' | 'encryption'>,
+  { backup, encryption, signing }: Pick<ClusterConfig, 'backup' | 'encryption' | 'signing'>,
   label: string | undefined = backup.label,
 ): boolean {
   // Only a backup taken by this command records that the operator accepts the cluster.
@@ -27,6 +27,7 @@ export function canReuseBackup(
     initialView.members.every(({ reachable }) => reachable) &&
     BigInt(manifest.revision) >= observedClusterOf(initialView).revision &&
     manifest.label === label &&
+    (signing.key === undefined || manifest.signature !== undefined) &&
     // The files are specific to one host.
     backup.files.length === 0 &&
     (manifest.stored.encryption !== 'none') === encryption.recipients.length > 0

@@ -11,6 +11,7 @@ import { loadCatalog } from '../../catalog/load.ts';
 import { removeDamaged } from '../../catalog/removal/remove.ts';
 import { copySignatures } from '../../catalog/signing/sign-existing.ts';
 import type { Backup } from '../../catalog/types.ts';
+import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
@@ -46,7 +47,7 @@ const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-faile
 export async function copyMissing(cluster: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   const { name, retention } = cluster;
   return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
-    const catalog = await loadCatalog(stores, name, context);
+    const { catalog } = await readChangesAndBases(stores, await loadCatalog(stores, name, context), context);
     const endMs = performance.now() + MAX_ROUND_MS;
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
       const lines: CopyLine[] = [];

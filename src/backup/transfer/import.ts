@@ -14,7 +14,8 @@ import { openBolt } from '../../boltdb/bolt.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf, loadSigner } from '../../catalog/signing/settings.ts';
-import type { Catalog } from '../../catalog/types.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
+import { type Catalog, isImported } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
@@ -65,6 +66,8 @@ export interface ImportLine {
   readonly plainBytes: number;
   readonly storedBytes: number;
   readonly stores: readonly StoreResult[];
+  /** Set if the backup is in plain text, although the newest backup of the cluster is encrypted. */
+  readonly warning?: string;
 }
 
 /**
@@ -153,7 +156,10 @@ export async function importSnapshot(
       }
       const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
       logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
-      return { ...lineOf(path, manifest), keyCount, outcome, stores: results };
+      const newest = catalog.backups.findLast((backup) => !isImported(backup));
+      const isExposed = recipients.length === 0 && newest !== undefined && isEncrypted(newest);
+      const warning = 'not encrypted, unlike the other backups: delete it, and import it again with --recipients';
+      return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(isExposed && { warning }) };
     } finally {
       await scan?.close();
       await collector?.close();

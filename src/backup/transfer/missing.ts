@@ -21,16 +21,20 @@ export function hasDamagedBytes({ copies }: Backup, store: string): boolean {
 }
 
 /**
- * Returns the missing backups that are meant for this store and that its retention rules would keep. Otherwise prune
+ * Returns the missing backups that are meant for this store and that its retention would keep. Otherwise prune
  * and copy would undo each other's work forever. A store that was not listed lacks every backup.
  */
 export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig): Backup[] {
   const missing = missingOn(catalog, store).filter(
-    ({ manifest, pruned }) => manifest.stores.includes(store) && pruned?.includes(store) !== true,
+    (backup) => isBaseFor(backup, store) || (backup.manifest.stores.includes(store) && backup.pruned?.includes(store) !== true),
   );
   if (missing.length === 0) return [];
   const wanted = wantedOn(catalog, store, policy);
-  return missing.filter(({ id }) => wanted.has(id));
+  return missing.filter((backup) => wanted.has(backup.id) || isBaseFor(backup, store));
+}
+
+function isBaseFor({ baseFor }: Backup, store: string): boolean {
+  return baseFor?.includes(store) === true;
 }
 
 /** Returns the missing backups that the store would keep, but that were taken without it, such as before it was added. */

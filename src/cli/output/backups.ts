@@ -1,6 +1,7 @@
 /** Formats backups as tables and as JSON. */
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
+import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
@@ -14,6 +15,8 @@ export interface BackupRow {
   /** Undefined if there is only one generation. */
   readonly generation: number | undefined;
   readonly retention: string;
+  /** What other backups have and this one lacks. */
+  readonly lacks?: readonly string[];
   readonly nowMs: number;
   readonly unreachable: readonly string[];
 }
@@ -26,7 +29,7 @@ export const BACKUP_COLUMNS: readonly Column<BackupRow>[] = [
   { title: 'SIZE', type: 'bytes', spare: 4, value: ({ backup }) => backup.manifest.plain.bytes },
   { title: 'STORED', type: 'bytes', value: ({ backup }) => backup.manifest.stored.bytes },
   { title: 'GENERATION', type: 'number', value: 'generation' },
-  { title: 'STATE', value: ({ backup }) => stateOf(backup) },
+  { title: 'STATE', value: ({ backup, lacks = [] }) => [stateOf(backup), ...lacks].join(', ') },
   { title: 'STORES', value: storesOf },
   { title: 'VERIFIED', value: ({ backup }) => verifiedOf(backup) },
   { title: 'RETENTION', spare: 3, value: 'retention' },
@@ -39,6 +42,16 @@ export function age(ms: number): string {
 
 function stateOf(backup: Backup): string {
   return [backup.state, backup.suspect === undefined ? '' : 'suspect', isImported(backup) ? 'imported' : ''].filter(Boolean).join(', ');
+}
+
+/** Where no backup was ever meant to be encrypted or signed, nothing is marked. */
+export function describeLacks(backups: readonly Backup[], hasRecipients: boolean): (backup: Backup) => string[] {
+  const [anyEncrypted, anySigned] = [hasRecipients || backups.some(isEncrypted), backups.some(isSigned)];
+  return (backup) => [
+    ...(!isEncrypted(backup) && (anyEncrypted || hasLapse(backup, 'encryption-stopped')) ? ['not encrypted'] : []),
+    ...(!isSigned(backup) && anySigned ? ['not signed'] : []),
+    ...(hasLapse(backup, 'host-files-stopped') ? ['lacks host files'] : []),
+  ];
 }
 
 function labelOf({ manifest, held }: Backup): string {

@@ -1,6 +1,8 @@
 /** Formats the point-in-time recovery window. */
-import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { RecoveryGap, RecoveryWindow, TimedRevision } from '../../changes/recovery-window.ts';
+import { lackingChanges } from '../../changes/store-bases.ts';
 import type { Text } from './text.ts';
 
 const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
@@ -20,9 +22,18 @@ export function windowText(window: RecoveryWindow | undefined): Text {
   );
 }
 
-/** Names unreachable stores, which can explain gaps. */
-export function changeLogNotes(changes: Pick<StoredChanges, 'unreachable'> | undefined): string[] {
-  return changes?.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`) ?? [];
+/** Names unreachable stores, which can explain gaps, and stores that cannot restore the window alone. */
+export function changeLogNotes(catalog: Catalog, changes: ClusterChanges | undefined, nowMs: number): string[] {
+  if (changes === undefined) return [];
+  return [
+    ...changes.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`),
+    ...(changes.withoutBackups ?? []).map(
+      (store) => `store ${store} is not in backup.stores, so its change log needs the backups of another store`,
+    ),
+    ...lackingChanges(catalog, changes, nowMs).map(
+      ({ store, first, last }) => `only other stores than ${store} have the change log for revisions ${first} to ${last}`,
+    ),
+  ];
 }
 
 function pointInTimeText({ timeMs, revision }: TimedRevision): string {

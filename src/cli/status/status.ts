@@ -3,8 +3,9 @@ import { foreignHistoryReason } from '../../backup/take/generation.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, readClusterChanges } from '../../changes/cluster-changes.ts';
-import { recoveryWindow, windowJson } from '../../changes/recovery-window.ts';
+import { type ClusterChanges, readChangesAndBases } from '../../changes/cluster-changes.ts';
+import { windowJson } from '../../changes/recovery-window.ts';
+import { promisedWindow } from '../../changes/store-bases.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -81,7 +82,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
   const changeLog = listed instanceof Error ? undefined : listed?.changes;
   const maxAgeMs = maxAgeFor(cluster.backup, backups?.backups ?? []);
-  const window = backups && changeLog && recoveryWindow(backups, changeLog.segments);
+  const window = backups && changeLog && promisedWindow(backups, changeLog, nowMs);
   const protection = backups && protectionOf(backups, view instanceof Error ? undefined : view);
   const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistoryReason(backups, view, startedMs);
   const forecast = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, backups, nowMs);
@@ -202,7 +203,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
         hidden.map(({ measured }) => measured),
       ),
       windowText(window),
-      labelled('note', changeLogNotes(changeLog)),
+      labelled('note', backups === undefined ? [] : changeLogNotes(backups, changeLog, nowMs)),
       // If there is no backup yet, the daemon does not wait for the scheduled time.
       schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),
@@ -241,8 +242,8 @@ async function listStores(
   return withStores(loaded.config, cluster.backup.stores, context.logger, async (stores) => {
     const name = loaded.config.file === undefined ? await resolveCluster(invocation, stores) : cluster.name;
     const catalog = await loadCatalog(stores, name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
-    const [changes, hidden] = await Promise.all([readClusterChanges(stores, catalog, context), findHidden(invocation, stores, catalog)]);
-    return { catalog, changes, hidden: hidden.map(hiddenBackupsFinding) };
+    const [listed, hidden] = await Promise.all([readChangesAndBases(stores, catalog, context), findHidden(invocation, stores, catalog)]);
+    return { ...listed, hidden: hidden.map(hiddenBackupsFinding) };
   });
 }
 

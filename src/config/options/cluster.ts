@@ -276,7 +276,7 @@ export const CLUSTER_OPTIONS = [
     path: 'kubernetes.checkFiles',
     format: 'boolean',
     default: true,
-    doc: 'Warn if a backup of Kubernetes lacks the CA and the service account key, which a new control plane needs (`backup.files`). Set to `false` if you keep these files elsewhere.',
+    doc: 'Warn if a backup of Kubernetes lacks the CA, the service account key or the encryption configuration, which a new control plane needs (`backup.files`). Set to `false` if you keep these files elsewhere.',
     help: 'Do not warn if a backup of Kubernetes lacks the CA and the service account key',
     flag: 'check-files',
   },

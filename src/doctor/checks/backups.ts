@@ -22,6 +22,7 @@ import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
+import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { backupsOfCluster } from '../../catalog/history/successions.ts';
 
 export const backups: Check = {
@@ -60,7 +61,7 @@ async function checkBackups(
   { stores, catalog: stored }: StoredBackups,
 ): Promise<CheckReport> {
   const { cluster, context, succession } = checkContext;
-  const catalog = withSuccessions(stored, succession?.records ?? []);
+  const { catalog } = await readChangesAndBases(stores, withSuccessions(stored, succession?.records ?? []), context);
   const clusterId = succession?.clusterId;
   const now = context.now();
   const nowMs = now.getTime();

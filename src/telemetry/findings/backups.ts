@@ -82,6 +82,12 @@ export const BACKUP_FINDINGS = {
     why: 'If the other stores are lost, only old backups remain.',
     act: 'Run `etcd-warden copy --missing`: it copies the backups or reports the problem.',
   },
+  'base-backup-missing': {
+    verdict: 'warn',
+    title: 'a store lacks a backup that its change log needs',
+    why: 'If the other stores are lost, some points in time cannot be restored.',
+    act: 'Run `etcd-warden copy --missing`: it copies the backup or reports the problem.',
+  },
   'backups-dropped': {
     verdict: 'warn',
     title: 'a store removed backups that another store may lack',
@@ -105,6 +111,24 @@ export const BACKUP_FINDINGS = {
     title: 'some backups have no trusted signature',
     why: 'Restores and retention ignore these backups. If they are not yours, another user or process can write to the store.',
     act: "Review the backups with `etcd-warden list`. If they are yours, run `etcd-warden sign`. Otherwise rotate the store's credentials.",
+  },
+  'encryption-stopped': {
+    verdict: 'warn',
+    title: 'backups are in plain text, although earlier ones were encrypted',
+    why: 'Anyone who can read the store can read all data in them, including Secrets.',
+    act: 'Set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `--accept-less-protection`.',
+  },
+  'signing-stopped': {
+    verdict: 'warn',
+    title: 'backups are not signed, although earlier ones were',
+    why: 'A host with `signing.trusted` does not restore them, and a host without it cannot tell them from forged ones.',
+    act: 'Set `signing.key` wherever backups are taken, and take a backup. If you intend the change, take one backup with `--accept-less-protection`.',
+  },
+  'host-files-stopped': {
+    verdict: 'warn',
+    title: 'backups lack host files that earlier ones had',
+    why: 'Retention keeps the last backup with these files, but they become outdated.',
+    act: 'Correct `backup.files` or the permissions wherever backups are taken, and take a backup. If you intend the change, take one backup with `--accept-less-protection`.',
   },
   'encryption-key-missing': {
     verdict: 'bad',

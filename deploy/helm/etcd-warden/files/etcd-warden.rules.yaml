@@ -649,6 +649,15 @@ groups:
           summary: '{{ $labels.cluster }}: the directory of a store is empty or missing'
           description: The directory of a store is empty or missing. The store's disk is probably not mounted, so the store receives no backups.
           runbook: docs/findings.md#store-missing
+      - alert: EtcdDoctorBaseBackupMissing
+        expr: max by (cluster) (etcd_warden_finding{code="base-backup-missing"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a store lacks a backup that its change log needs'
+          description: A store lacks a backup that its change log needs. If the other stores are lost, some points in time cannot be restored.
+          runbook: docs/findings.md#base-backup-missing
       - alert: EtcdDoctorBackupsDropped
         expr: max by (cluster) (etcd_warden_finding{code="backups-dropped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -667,6 +676,33 @@ groups:
           summary: '{{ $labels.cluster }}: some backups have no trusted signature'
           description: Some backups have no trusted signature. Restores and retention ignore these backups. If they are not yours, another user or process can write to the store.
           runbook: docs/findings.md#backup-unsigned
+      - alert: EtcdDoctorEncryptionStopped
+        expr: max by (cluster) (etcd_warden_finding{code="encryption-stopped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: backups are in plain text, although earlier ones were encrypted'
+          description: Backups are in plain text, although earlier ones were encrypted. Anyone who can read the store can read all data in them, including Secrets.
+          runbook: docs/findings.md#encryption-stopped
+      - alert: EtcdDoctorSigningStopped
+        expr: max by (cluster) (etcd_warden_finding{code="signing-stopped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: backups are not signed, although earlier ones were'
+          description: Backups are not signed, although earlier ones were. A host with `signing.trusted` does not restore them, and a host without it cannot tell them from forged ones.
+          runbook: docs/findings.md#signing-stopped
+      - alert: EtcdDoctorHostFilesStopped
+        expr: max by (cluster) (etcd_warden_finding{code="host-files-stopped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: backups lack host files that earlier ones had'
+          description: Backups lack host files that earlier ones had. Retention keeps the last backup with these files, but they become outdated.
+          runbook: docs/findings.md#host-files-stopped
       - alert: EtcdDoctorEncryptionKeyMissing
         expr: max by (cluster) (etcd_warden_finding{code="encryption-key-missing"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -775,6 +811,15 @@ groups:
           summary: '{{ $labels.cluster }}: backups are on the same disk as etcd'
           description: Backups are on the same disk as etcd. Writing a backup delays etcd's WAL writes, which can trigger a leader election. If the disk fails, both the data and these backups are lost.
           runbook: docs/findings.md#shared-device
+      - alert: EtcdDoctorRecoveryUnfinished
+        expr: max by (cluster) (etcd_warden_finding{code="recovery-unfinished"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a recovery on this host is unfinished'
+          description: A recovery on this host is unfinished. Until it ends, `recover` can keep etcd and its clients stopped, or etcd on a private port.
+          runbook: docs/findings.md#recovery-unfinished
       - alert: EtcdDoctorStoredMembersDiffer
         expr: max by (cluster) (etcd_warden_finding{code="stored-members-differ"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

@@ -13,7 +13,7 @@ import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
   description:
-    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
   examples: [
     ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
@@ -31,14 +31,16 @@ export const definition: CommandDefinition = {
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
-      const [{ loadCatalog }, { tryCopy }, { isPresent, missingOn, pendingCopiesFor }] = await Promise.all([
+      const [{ loadCatalog }, { tryCopy }, { isPresent, missingOn, pendingCopiesFor }, { readChangesAndBases }] = await Promise.all([
         import('../../../catalog/load.ts'),
         import('../../../backup/transfer/copy.ts'),
         import('../../../backup/transfer/missing.ts'),
+        import('../../../changes/cluster-changes.ts'),
       ]);
       const cluster = await resolveCluster(invocation, sources);
       const settings = clusterSettings(loaded, cluster);
-      const catalog = await loadCatalog([...new Set([...sources, ...destinations])], cluster, context, { except: args });
+      const stores = [...new Set([...sources, ...destinations])];
+      const { catalog } = await readChangesAndBases(stores, await loadCatalog(stores, cluster, context, { except: args }), context);
       const lines: CopyLine[] = [];
       for (const to of destinations) {
         const unreachable = catalog.unreachable.find(({ store }) => store === to.name);

@@ -88,5 +88,5 @@ function reasonOf(line: Line): string {
   if (line.outcome === 'failed') return line.error.message;
   if (line.outcome === 'present') return 'the same database is already stored';
   const failures = line.stores.flatMap(({ store, error }) => (error === undefined ? [] : [`${store}: ${error.message}`]));
-  return [...(line.undated === true ? ['undated'] : []), ...failures].join('; ');
+  return [...(line.undated === true ? ['undated'] : []), ...(line.warning === undefined ? [] : [line.warning]), ...failures].join('; ');
 }

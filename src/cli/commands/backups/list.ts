@@ -1,9 +1,10 @@
 import { listClusters } from '../../../catalog/clusters.ts';
 import { isImported } from '../../../catalog/types.ts';
+import { promisedWindow } from '../../../changes/store-bases.ts';
 import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
-import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, sameOrEach } from '../../output/backups.ts';
+import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, describeLacks, sameOrEach } from '../../output/backups.ts';
 import { pick } from '../../output/json.ts';
 import { table } from '../../output/table.ts';
 import { labelled } from '../../output/text.ts';
@@ -41,16 +42,16 @@ export const definition: CommandDefinition = {
   run: async (invocation) =>
     withCatalog(
       invocation,
-      async ({ stores, cluster, settings, catalog }) => {
-        const [{ retentionVerdictsOn }, { rulesByStore }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
+      async ({ stores, cluster, settings, catalog: listed }) => {
+        const [{ retentionVerdictsOn }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
           import('../../../backup/cleanup/verdicts.ts'),
           import('../../../retention/stores.ts'),
           import('../../../changes/cluster-changes.ts'),
           import('../../../changes/recovery-window.ts'),
         ]);
-        const changes = await readClusterChanges(stores, catalog, invocation.context);
-        const window = changes && recoveryWindow(catalog, changes.segments);
+        const { catalog, changes } = await readChangesAndBases(stores, listed, invocation.context);
         const now = invocation.context.now();
+        const window = changes && promisedWindow(catalog, changes, now.getTime());
         const verdicts = stores.flatMap(({ name: store }) =>
           settings === undefined
             ? []
@@ -58,10 +59,12 @@ export const definition: CommandDefinition = {
         );
         const byId = Map.groupBy(verdicts, ({ id }) => id);
         const generations = catalog.generations.map(({ lineage }) => lineage).filter((lineage) => lineage !== IMPORTED_LINEAGE);
+        const lacksOf = describeLacks(catalog.backups, (settings?.encryption.recipients.length ?? 0) > 0);
         const rows = catalog.backups.map((backup): BackupRow => ({
           backup,
           generation: generations.length > 1 && !isImported(backup) ? generations.indexOf(backup.manifest.lineage) + 1 : undefined,
           retention: sameOrEach((byId.get(backup.id) ?? []).map(({ store, action, reasons }) => [store, `${action}: ${reasons[0] ?? ''}`])),
+          lacks: lacksOf(backup),
           nowMs: now.getTime(),
           unreachable: catalog.unreachable.map(({ store }) => store),
         }));
@@ -85,7 +88,7 @@ export const definition: CommandDefinition = {
             rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
             rules.map(({ store, rules: text }) => `retention on ${store}: ${text}`),
             windowText(window),
-            labelled('note', [...catalogNotes(catalog), ...changeLogNotes(changes)]),
+            labelled('note', [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())]),
           ],
         };
       },

@@ -11,8 +11,12 @@ export const definition: CommandDefinition = {
   uses: ['stores'],
   watchedPrefixes: true,
   run: async (invocation) =>
-    withCatalog(invocation, async ({ catalog }) => {
-      const backup = findBackup(catalog, invocation.arguments[0]!);
+    withCatalog(invocation, async ({ stores, catalog }) => {
+      let backup = findBackup(catalog, invocation.arguments[0]!);
+      if (backup.pruned !== undefined) {
+        const { readChangesAndBases } = await import('../../../changes/cluster-changes.ts');
+        backup = findBackup((await readChangesAndBases(stores, catalog, invocation.context)).catalog, backup.id);
+      }
       const { kubernetes } = backup.manifest;
       const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
       const json = { ...backupJson(backup), ...needs, manifest: backup.manifest };

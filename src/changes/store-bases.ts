@@ -1,0 +1,106 @@
+/**
+ * Each store with the change log must be able to restore the recovery window alone. Its retention rules do not know
+ * that, so this finds the base backups that it lacks. Pure.
+ */
+import { sourcesOf } from '../catalog/copies.ts';
+import { type Backup, type Catalog, type Copy, isImported } from '../catalog/types.ts';
+import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
+import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
+import { type KeptChanges, windowStart } from './retention.ts';
+import { coverage, type RevisionRange } from './segments/segments.ts';
+
+/** The recorded part of one lineage. */
+interface History {
+  readonly lineage: string;
+  readonly segments: KeptChanges['segments'];
+  readonly bases: readonly (BaseBackup & { readonly backup: Backup })[];
+  /** The first revision that every store must be able to restore. */
+  readonly from: bigint;
+}
+
+/** Sets `baseFor`. A copy that the change log needs is missing, not pruned. */
+export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefined, nowMs: number): Catalog {
+  if (changes === undefined) return catalog;
+  const histories = historiesOf(catalog, changes, nowMs);
+  const lacking = (changes.holders ?? []).map((store) => ({ store, ids: histories.flatMap((each) => lackingBases(each, store)) }));
+  const backups = catalog.backups.map((backup): Backup => {
+    const baseFor = lacking.flatMap(({ store, ids }) => (ids.includes(backup.id) ? store : []));
+    if (baseFor.length === 0) return backup;
+    const { pruned = [], ...rest } = backup;
+    const [needed, others] = [pruned.filter((store) => baseFor.includes(store)), pruned.filter((store) => !baseFor.includes(store))];
+    if (needed.length === 0) return { ...backup, baseFor };
+    const copies = [...backup.copies, ...needed.map(missingCopy)];
+    return { ...rest, baseFor, state: 'partial', copies, ...(others.length > 0 && { pruned: others }) };
+  });
+  return { ...catalog, backups };
+}
+
+/** Stores with different rules reach differently far beyond `changes.keep`. That part is promised only if all have it. */
+export function promisedWindow(catalog: Catalog, changes: KeptChanges, nowMs: number): RecoveryWindow | undefined {
+  const windowOf = (has: (backup: Backup) => boolean): RecoveryWindow | undefined =>
+    recoveryWindow({ ...catalog, backups: catalog.backups.filter(has) }, changes.segments);
+  const shapeOf = (window: RecoveryWindow | undefined): string =>
+    [window?.first.revision, window?.gaps.map(({ after, before }) => [after.revision, before.revision])].join();
+  const whole = recoveryWindow(catalog, changes.segments);
+  const { holders = [] } = changes;
+  if (holders.every((store) => shapeOf(windowOf((backup) => sourcesOf(backup).includes(store))) === shapeOf(whole))) return whole;
+  const histories = historiesOf(catalog, changes, nowMs);
+  return windowOf(({ manifest }) =>
+    histories.every(({ lineage, from }) => manifest.lineage !== lineage || BigInt(manifest.revision) >= from),
+  );
+}
+
+/** Returns the first hole in each store's change log that another store can fill. The newest segments may be on their way. */
+export function lackingChanges(catalog: Catalog, changes: KeptChanges, nowMs: number): (RevisionRange & { readonly store: string })[] {
+  const histories = historiesOf(catalog, changes, nowMs);
+  return (changes.holders ?? []).flatMap((store) => {
+    const holes = histories.flatMap(({ segments, from }) => {
+      const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));
+      return own.flatMap(({ first: next }, index) => {
+        const previous = own[index - 1]?.last ?? 0n;
+        const after = previous > from ? previous : from;
+        return coverage(segments)
+          .map(({ first, last }) => ({ store, first: first > after ? first : after + 1n, last: last < next ? last : next - 1n }))
+          .filter(({ first, last }) => first <= last);
+      });
+    });
+    return holes.slice(0, 1);
+  });
+}
+
+function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, nowMs: number): History[] {
+  return [...Map.groupBy(all, ({ lineage }) => lineage)].flatMap(([lineage, segments]) => {
+    const bases = catalog.backups.flatMap((backup) => {
+      const { id, manifest, supersededBy, asOfMs: timeMs } = backup;
+      if (manifest.lineage !== lineage || isImported(backup) || supersededBy !== undefined || !isBase(backup)) return [];
+      return { id, backup, revision: BigInt(manifest.revision), first: firstRevision(manifest), good: true, timeMs };
+    });
+    const isReleased = catalog.generations.some((each) => each.lineage === lineage && each.released);
+    // Of a history that ended before the window, retention keeps the last backup and the changes after it.
+    const kept = windowStart(catalog, all, lineage, keepMs, nowMs) ?? (isReleased ? undefined : bases.at(-1)?.revision);
+    if (kept === undefined) return [];
+    // Retention's margin for wrong clocks grows when backups are pruned, which would bring some of them back.
+    const clock = revisionClock(
+      bases.map(({ backup }) => backup),
+      [],
+    );
+    const exact = clock.at(nowMs - (keepMs ?? Infinity)) ?? 0n;
+    const since = exact > kept ? exact : kept;
+    const range = coverage(segments).find(({ first, last }) => first - 1n <= since && since <= last);
+    const base = range && bases.findLast(({ revision }) => range.first - 1n <= revision && revision <= since);
+    return { lineage, segments, bases, from: base?.revision ?? since };
+  });
+}
+
+/** Segments that the store lacks usually wait in the daemon's directory, unless the store was added after their base backup. */
+function lackingBases({ segments, bases, from }: History, store: string): string[] {
+  const held = bases.filter(({ backup }) => sourcesOf(backup).includes(store));
+  const intended = bases.filter(({ backup }) => backup.manifest.stores.includes(store));
+  const forAll = basesToAdd(held, intended, coverage(segments), from);
+  const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));
+  return [...forAll, ...basesToAdd([...held, ...forAll], bases, own, from)].map(({ id }) => id);
+}
+
+function missingCopy(store: string): Copy {
+  return { store, manifest: 'missing', data: 'missing', check: undefined, intactMs: {}, verified: false };
+}
