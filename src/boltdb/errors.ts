@@ -41,7 +41,7 @@ export function damaged(location: PageLocation | string, reason: string): Damage
 }
 
 /** @returns e.g. `page 12 (bucket key)` */
-function describeLocation({ id, inline = false, path }: PageLocation): string {
+export function describeLocation({ id, inline = false, path }: PageLocation): string {
   const owner = path === undefined ? undefined : path.length === 0 ? 'the root bucket' : `bucket ${path.join('/')}`;
   const page = `page ${id}`;
   if (inline) return `the inline page of ${owner} in ${page}`;

@@ -14,13 +14,25 @@ const MAX_KEY_LENGTH = 32_768;
 const COUNT_LIMIT = 0xffff;
 
 /**
+ * `bbolt surgery clear-page-elements` drops the last elements of a page by lowering its count, and leaves their slots in
+ * the table (internal/surgeon/surgeon.go). bbolt reads such a page. A flipped bit in the count looks the same.
+ * @returns the number of those slots
+ */
+export function clearedElements({ bytes, count, order, kind }: Page): number {
+  if (count === 0) return 0;
+  const gap = HEADER_LENGTH + order.u32(bytes, HEADER_LENGTH + (kind === 'leaf' ? 4 : 0)) - tableLength(count);
+  return gap > 0 && gap % ELEMENT_LENGTH === 0 ? gap / ELEMENT_LENGTH : 0;
+}
+
+/**
+ * Accepts cleared elements, so the caller checks {@link clearedElements} too.
  * @param offsets as `leafOffsets` returns them
  * @returns the first difference from what bbolt writes, or undefined
  */
 export function leafFault(page: Page, offsets: Uint32Array): string | undefined {
   const { bytes, count, order } = page;
   if (count === COUNT_LIMIT) return `it has ${count} elements, more than bbolt writes`;
-  let end = tableLength(count);
+  let end = tableLength(count + clearedElements(page));
   for (let i = 0; i < count; i += 1) {
     const flags = order.u32(bytes, HEADER_LENGTH + i * ELEMENT_LENGTH);
     if (flags > BUCKET_FLAG) return `element ${i} has the unknown flags 0x${flags.toString(16)}`;
@@ -44,7 +56,7 @@ export function leafFault(page: Page, offsets: Uint32Array): string | undefined 
 export function branchFault(page: Page): string | undefined {
   const { bytes, count, order } = page;
   if (count === COUNT_LIMIT) return `it has ${count} elements, more than bbolt writes`;
-  let end = tableLength(count);
+  let end = tableLength(count + clearedElements(page));
   for (let i = 0; i < count; i += 1) {
     const at = HEADER_LENGTH + i * ELEMENT_LENGTH;
     const keyAt = at + order.u32(bytes, at);

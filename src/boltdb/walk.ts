@@ -3,7 +3,7 @@
  * visitor that has already checked the leaves in file order can skip them, so that only branches are read.
  */
 import { bucketTree, displayName } from './bucket-header.ts';
-import { Damage, damaged } from './errors.ts';
+import { Damage, damaged, describeLocation } from './errors.ts';
 import {
   branchChildren,
   BUCKET_FLAG,
@@ -17,7 +17,7 @@ import {
   OFFSETS_PER_ELEMENT,
   type Page,
 } from './page.ts';
-import { branchFault, leafFault, runFault } from './strict.ts';
+import { branchFault, clearedElements, leafFault, runFault } from './strict.ts';
 import { MAX_DEPTH, type PageRun, readPage, type Tree } from './tree.ts';
 
 export interface TreeVisitor {
@@ -34,6 +34,8 @@ export interface TreeVisitor {
    * returns.
    */
   leaf?(page: Page, offsets: Uint32Array, range: KeyRange): void;
+  /** Accepts pages whose last elements were cleared, and receives a sentence about each. Without it, they are damaged. */
+  readonly onCleared?: ((warning: string) => void) | undefined;
 }
 
 export interface WalkOptions {
@@ -66,14 +68,25 @@ export async function* findTreeDamage(tree: Tree, visitor: TreeVisitor, options:
       const children = branchChildren(branch, range);
       const fault = branchFault(branch);
       if (fault !== undefined) throw damaged(page, fault);
+      reportCleared(page);
       return { children, buckets: [] };
     }
     scratch = leafOffsets(page, range, scratch);
     if (page.count === 0 && depth > 0) throw damaged(page, 'it is an empty leaf below a branch');
     const fault = leafFault(page, scratch);
     if (fault !== undefined) throw damaged(page, fault);
+    reportCleared(page);
     visitor.leaf?.(page, scratch, range);
     return { buckets: bucketsIn(page, scratch) };
+  }
+
+  function reportCleared(page: Page): void {
+    const cleared = clearedElements(page);
+    if (cleared === 0) return;
+    const reason = `it lacks its last ${cleared === 1 ? 'element' : `${cleared} elements`}, as after \`bbolt surgery clear-page-elements\``;
+    // Surgery cannot reach an inline page, and without a bucket etcd would start without its users or its keys.
+    if (visitor.onCleared === undefined || page.inline || page.path.length === 0) throw damaged(page, reason);
+    visitor.onCleared(`${describeLocation(page)} was repaired, and data may be missing: ${reason}`);
   }
 
   async function* visit(id: number | Page, range: KeyRange, depth: number): AsyncGenerator<Damage> {

@@ -81,7 +81,7 @@ export interface DatabaseRead {
   readonly skipped?: readonly string[];
   /** For point-in-time recovery: the last revision at which a member's HashKV was recorded. The data matches that hash. */
   readonly provedAt?: bigint | undefined;
-  /** Warnings about the change log, for the user. */
+  /** Warnings about the change log or about repaired pages, for the user. */
   readonly doubts?: readonly string[] | undefined;
 }
 

@@ -37,6 +37,7 @@ export interface RereadResult {
   /** Why the level is lower than requested. */
   readonly downgrade?: WardenError;
   readonly keyCount?: number;
+  readonly warnings?: readonly string[];
   readonly hash?: Omit<Proof, 'members'>;
 }
 
@@ -62,7 +63,15 @@ export async function reread(
     await readContent(copy);
     return { level };
   }
-  const prove = (): Promise<RereadResult> => scanStoredCopy(copy, (scanResult) => checkProof(copy, scanResult));
+  const prove = async (): Promise<RereadResult> => {
+    const warnings: string[] = [];
+    // Such a backup was marked as suspect when it was taken, so it never justifies pruning.
+    const onCleared = backup.suspect === undefined ? undefined : (warning: string): void => void warnings.push(warning);
+    return {
+      ...(await scanStoredCopy(copy, (scanResult) => checkProof(copy, scanResult), onCleared)),
+      ...(warnings.length > 0 && { warnings }),
+    };
+  };
   try {
     return await prove();
   } catch (error) {
@@ -116,13 +125,14 @@ async function readContent(
 
 type ScanCallback<Result> = (scanResult: IntegrityScanResult, file: RandomAccess) => Promise<Result>;
 
-async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result>): Promise<Result> {
+async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result>, onCleared?: (warning: string) => void): Promise<Result> {
   const { backup, store, context } = copy;
   const encrypted = backup.manifest.stored.encryption !== 'none';
   const { createIntegrityScan } = await import('../mvcc/integrity-scan/integrity-scan.ts');
   const scan = await createIntegrityScan({
     scratch: inspectScratch(scratchDirectory(context.config), { encrypted }),
     seed: randomInt(2 ** 32),
+    onCleared,
   });
   try {
     const readRecord = createReadRecord();

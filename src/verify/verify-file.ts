@@ -62,16 +62,19 @@ export async function verifyFile(path: string, identities: readonly string[] | u
       requireKnownSchema(await readHead(await openBolt(snapshot.file, signal), signal), `verifying ${snapshot.name}`);
       const { createIntegrityScan } = await import('../mvcc/integrity-scan/integrity-scan.ts');
       const scratch = inspectScratch(directory, { encrypted: snapshot.file.encrypted });
-      const opened = (scan = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) }));
+      const warnings: string[] = [];
+      const onCleared = (warning: string): void => void warnings.push(warning);
+      const opened = (scan = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32), onCleared }));
       const plain = await readSnapshot(snapshot.file, path, (block) => opened.write(block), context);
       progress({ step: 'check', message: `checking the structure of ${path}` });
       const database = databaseOf(snapshot.file, plain);
       const scanResult = await opened.finish(database, signal);
       const { head, keyCount, recordCount } = scanResult;
+      if (!plain.trailer) warnings.push('it has no trailer, so changed bytes inside values cannot be detected');
       return {
         ...result,
         outcome: 'ok',
-        ...(plain.trailer ? {} : { reason: 'it has no trailer, so changed bytes inside values cannot be detected' }),
+        ...(warnings.length === 0 ? {} : { reason: warnings.join('; ') }),
         bytes: snapshot.file.size,
         trailer: plain.trailer,
         revision: String(head.revision),

@@ -43,16 +43,17 @@ export async function verifyCopy(
   let result: VerifyLine;
   let recordedLevel: VerifyLevel;
   try {
-    const { level: reached, downgrade, keyCount } = await readAsFarAsPossible(backup, store, wanted, identities, context);
-    const reason =
+    const { level: reached, downgrade, keyCount, warnings = [] } = await readAsFarAsPossible(backup, store, wanted, identities, context);
+    const limit =
       lacksIdentity && level !== 'stored'
         ? 'only the stored bytes were checked: the backup is encrypted, and no identity is configured'
         : downgrade?.message;
+    const reason = [...warnings, ...(limit === undefined ? [] : [limit])].join('; ');
     result = {
       ...line,
       level: reached,
       outcome: 'ok',
-      ...(reason === undefined ? {} : { reason }),
+      ...(reason === '' ? {} : { reason }),
       ...(downgrade === undefined ? {} : { code: downgrade.code }),
       ...(keyCount === undefined ? {} : { keyCount }),
     };

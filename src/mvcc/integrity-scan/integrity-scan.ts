@@ -33,6 +33,8 @@ export interface IntegrityScanOptions {
   /** The 32-bit seed for key digests, ideally random. */
   readonly seed?: number | undefined;
   readonly onLeaf?: LeafListener | undefined;
+  /** Accepts pages whose last elements were cleared, and receives a warning for each. New backups and imports must not set it. */
+  readonly onCleared?: ((warning: string) => void) | undefined;
   /** Called periodically during a long walk, to trigger garbage collection. */
   readonly freeMemory?: (() => void) | undefined;
   /** Awaited every few milliseconds during `finish`, so that the process can do other work. */

@@ -3,6 +3,7 @@ import type { Bolt } from '../../boltdb/bolt.ts';
 import { check } from '../../boltdb/check.ts';
 import { type Children, ELEMENT_LENGTH, HEADER_LENGTH, type Page } from '../../boltdb/page.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { clearedElements } from '../../boltdb/strict.ts';
 import type { Claims, TreeVisitor } from '../../boltdb/walk.ts';
 import { updateCrc32c } from '../crc32c/crc32c.ts';
 import { notEtcd } from '../errors.ts';
@@ -22,7 +23,11 @@ export async function orderLeaves(
   db: Bolt,
   scan: PageScanner,
   reader: LeafReader,
-  { signal, freeMemory }: { readonly signal: AbortSignal; readonly freeMemory?: (() => void) | undefined },
+  {
+    signal,
+    freeMemory,
+    onCleared,
+  }: { readonly signal: AbortSignal; readonly freeMemory?: (() => void) | undefined } & Pick<TreeVisitor, 'onCleared'>,
 ): Promise<Uint32Array> {
   const { leaves, records } = scan;
   const { pageSize, order, highWater } = db.meta;
@@ -53,6 +58,7 @@ export async function orderLeaves(
 
   function visitor(claims: Claims): TreeVisitor {
     return {
+      onCleared,
       // If anything is wrong, the walk reads the leaf and reports the problem.
       skipLeaf(branch, i, upper, path) {
         if (path.length !== 1 || path[0] !== 'key') return false;
@@ -78,7 +84,7 @@ export async function orderLeaves(
       littleEndian,
       crc: (at: number, length: number, before: number) => updateCrc32c(before, bytes.subarray(at, at + length)),
     };
-    if (!reader.read(location)) throw notEtcd(`page ${page.id} (bucket key), ${reader.problem}`);
+    if (!reader.read(location, clearedElements(page))) throw notEtcd(`page ${page.id} (bucket key), ${reader.problem}`);
     append(leaves.add(page.id, 1, reader, records.count));
     records.add(reader.records, reader.count);
   }

@@ -79,8 +79,11 @@ export class LeafReader {
     this.#seed = seed;
   }
 
-  /** @returns whether all records are as etcd writes them; otherwise sets `problem` */
-  read(location: LeafLocation): boolean {
+  /**
+   * @param cleared the unused slots after the element table (boltdb/strict.ts)
+   * @returns whether all records are as etcd writes them; otherwise sets `problem`
+   */
+  read(location: LeafLocation, cleared = 0): boolean {
     const { bytes, view, start, end, littleEndian } = location;
     const count = view.getUint16(start + 10, littleEndian);
     this.count = count;
@@ -94,7 +97,7 @@ export class LeafReader {
     this.kubernetes = false;
     this.encryptedAtRest = false;
     if (view.getUint16(start + 8, littleEndian) !== LEAF) return this.#fail(0, 'it is not a leaf');
-    let expected = start + HEADER_LENGTH + count * ELEMENT_LENGTH;
+    let expected = start + HEADER_LENGTH + (count + cleared) * ELEMENT_LENGTH;
     if (count === 0 || expected > end) return this.#fail(0, 'its element table does not fit');
     if (this.records.length < count * RECORD_WORDS) this.records = new Uint32Array(count * RECORD_WORDS * 2);
     for (let i = 0; i < count; i += 1) {

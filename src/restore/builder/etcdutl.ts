@@ -8,6 +8,7 @@ import { openBolt } from '../../boltdb/bolt.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { readHead } from '../../mvcc/head.ts';
 import { measureDatabase } from '../database/measure.ts';
+import { withRepairs } from '../database/verified.ts';
 import { removeTree } from '../directory/leftovers.ts';
 import type { Staging } from '../directory/staging.ts';
 import { initialClusterOf } from '../identity.ts';
@@ -42,13 +43,21 @@ export async function buildWithEtcdutl(
     await runTool(binary, argumentsFor(cluster, staging.location.target.member, plain, outputDir), read.databaseBytes, signal);
     await rm(plain, { force: true });
     await moveDatabase(join(outputDir, 'member', 'snap', 'db'), staging.database);
-    const measured = await measureDatabase(staging.database, cluster, context);
+    const repairs: string[] = [];
+    const measured = await measureDatabase(staging.database, cluster, context, (warning) => repairs.push(warning));
     const lateLimitation = toolLimitation({ ...request, kubernetes: measured.kubernetes, alarms: false });
     if (lateLimitation !== undefined) {
       await rm(staging.database);
       return lateLimitation;
     }
-    return { ...measured, source: read, builder: 'etcdutl', raisedFrom: undefined, droppedAlarms: 0, orphanedLeases: 0 };
+    return {
+      ...measured,
+      source: withRepairs(read, repairs),
+      builder: 'etcdutl',
+      raisedFrom: undefined,
+      droppedAlarms: 0,
+      orphanedLeases: 0,
+    };
   } finally {
     await rm(plain, { force: true });
     await removeTree(outputDir);

@@ -26,6 +26,7 @@ export async function measureDatabase(
   path: string,
   cluster: NewCluster,
   { signal, progress }: RestoreContext,
+  onCleared?: (warning: string) => void,
 ): Promise<DatabaseStats & Pick<BuiltDatabase, 'bytes'>> {
   const file = await openDatabaseFile(path);
   try {
@@ -34,6 +35,7 @@ export async function measureDatabase(
       scratchDirectory: dirname(path),
       // Whether the backup was encrypted is unknown here.
       encrypted: true,
+      onCleared,
       signal,
       onBytes: (done) => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes }),
     });
@@ -62,6 +64,7 @@ export interface DatabaseScanOptions {
   readonly scratchDirectory: string;
   readonly encrypted: boolean;
   readonly signal: AbortSignal;
+  readonly onCleared?: ((warning: string) => void) | undefined;
   readonly onBytes?: (done: number) => void;
 }
 
@@ -70,8 +73,8 @@ export interface DatabaseScanOptions {
  * @param file must return a new buffer for each read
  */
 export async function scanDatabaseFile(file: RandomAccess, options: DatabaseScanOptions): Promise<DatabaseStats> {
-  const { scratchDirectory, encrypted, signal, onBytes } = options;
-  const scan = await createIntegrityScan({ scratch: inspectScratch(scratchDirectory, { encrypted }), seed: randomInt(2 ** 32) });
+  const { scratchDirectory, encrypted, signal, onBytes, onCleared } = options;
+  const scan = await createIntegrityScan({ scratch: inspectScratch(scratchDirectory, { encrypted }), seed: randomInt(2 ** 32), onCleared });
   try {
     const sweep = createSweeper();
     for (let at = 0; at < file.size; at += BLOCK_BYTES) {

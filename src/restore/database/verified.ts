@@ -44,8 +44,10 @@ export async function withVerified<Result>(
 ): Promise<Result> {
   const { signal, progress } = context;
   const scratch = inspectScratch(scratchDirectory, { encrypted: source.encrypted });
+  const repairs: string[] = [];
+  const onCleared = (warning: string): void => void repairs.push(warning);
   const startScan = (): Promise<IntegrityScan> =>
-    createIntegrityScan({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity) });
+    createIntegrityScan({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity), onCleared });
   const sweep = createSweeper();
   let scan = await startScan();
   try {
@@ -75,12 +77,18 @@ export async function withVerified<Result>(
     progress({ step: 'check', message: `proving ${source.name}` });
     const scanned = await scan.finish(file.access(read.databaseBytes), signal);
     // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
-    const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), scanned, scratch };
+    const verified = { read: withRepairs(read, repairs), db: await openBolt(file.access(read.databaseBytes), signal), scanned, scratch };
     await compareWithMembers(source, verified, signal);
     return await use(verified);
   } finally {
     await scan.close();
   }
+}
+
+/** A copy keeps the layout of a repaired page, which a new backup does not accept. */
+export function withRepairs(read: DatabaseRead, repairs: readonly string[]): DatabaseRead {
+  if (repairs.length === 0) return read;
+  return { ...read, doubts: [...(read.doubts ?? []), ...repairs, 'defragment the new cluster, or its backups may be marked as suspect'] };
 }
 
 async function compareWithMembers(
