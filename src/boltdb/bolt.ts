@@ -7,6 +7,7 @@ import { damaged } from './errors.ts';
 import { type Meta, type Metas, readMetas } from './meta.ts';
 import type { Entry } from './page.ts';
 import type { RandomAccess } from './random-access.ts';
+import { readSurvivingPages, type SurvivingPage } from './surviving.ts';
 import { readBatches, find, readLastEntry, type Tree } from './tree.ts';
 
 export interface Bolt extends BucketParent {
@@ -33,6 +34,8 @@ export interface Bucket extends BucketParent {
   batches(options?: { readonly from?: Buffer | undefined; readonly signal?: AbortSignal | undefined }): AsyncGenerator<readonly Entry[]>;
   /** Yields entries in key order. The views are valid until the next entry. */
   entries(signal?: AbortSignal): AsyncGenerator<Entry>;
+  /** Like `batches`, but continues after damaged pages, and reports them. */
+  survivingPages(from: Buffer | undefined, signal: AbortSignal): AsyncGenerator<SurvivingPage>;
   last(signal?: AbortSignal): Promise<Entry | undefined>;
   get(key: Buffer, signal?: AbortSignal): Promise<Buffer | undefined>;
 }
@@ -45,6 +48,17 @@ export async function openBolt(file: RandomAccess, signal?: AbortSignal): Promis
   if (length > file.size)
     throw damaged('the end', `it has ${meta.highWater} pages of ${meta.pageSize} bytes, but the file has ${file.size} bytes`);
   return { file, meta, metas, length, ...parentOf(rootTree(file, meta)) };
+}
+
+/**
+ * Opens the database as each valid meta page has it, newest first. The older tree is that of the transaction before the
+ * last. The file may be too short for them.
+ * @throws WardenError `not-bolt`
+ */
+export async function openEachMeta(file: RandomAccess, signal?: AbortSignal): Promise<Bolt[]> {
+  const metas = await readMetas(file, signal);
+  const valid = [metas.current, ...metas.pages.filter((meta) => meta !== undefined).filter((meta) => meta !== metas.current)];
+  return valid.map((meta) => ({ file, meta, metas, length: Number(meta.highWater) * meta.pageSize, ...parentOf(rootTree(file, meta)) }));
 }
 
 export type BucketLocation =
@@ -96,6 +110,7 @@ function openBucket(tree: Tree): Bucket {
     async *entries(signal) {
       for await (const batch of readBatches(tree, { signal })) yield* batch;
     },
+    survivingPages: (from, signal) => readSurvivingPages(tree, from, signal),
     last: (signal) => readLastEntry(tree, signal),
     get: async (key, signal) => (await find(tree, key, signal))?.entry.value,
   };

@@ -33,7 +33,11 @@ export const WAL_REPLAY_ETCD = [
 ] as const;
 export const ONTO_BACKUP = [
   '--onto <id>',
-  'with a data directory whose database is damaged: replay its WAL onto this backup instead (an ID or `latest`)',
+  'with a data directory whose database is damaged: replay its WAL onto this backup (an ID or `latest`) instead of the base that is chosen automatically',
+] as const;
+export const SALVAGE = [
+  '--salvage',
+  'if the database of a data directory is damaged and cannot be reconstructed exactly: keep what is intact, and list what is lost',
 ] as const;
 /** Exempts one backup from `signing.trusted`. */
 export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this ID even though no trusted key has signed it'] as const;

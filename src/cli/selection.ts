@@ -147,7 +147,7 @@ export function hasStores(loaded: LoadedConfig): boolean {
   return loaded.selected.from.length > 0 || configuredStores(loaded).length > 0;
 }
 
-function configuredStores({ config, selected }: LoadedConfig): readonly string[] {
+export function configuredStores({ config, selected }: LoadedConfig): readonly string[] {
   const names = Object.keys(config.clusters);
   const cluster = config.clusters[selected.cluster ?? (names.length === 1 ? names[0]! : '')];
   return cluster !== undefined && cluster.backup.stores.length > 0 ? cluster.backup.stores : Object.keys(config.stores);

@@ -81,6 +81,17 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
   };
 }
 
+/** Reads no record, so it works for a database whose records are damaged. @throws WardenError `not-etcd`, `bolt-damaged` */
+export async function readMetaBucket(db: Bolt, signal?: AbortSignal): Promise<Pick<Head, 'compactRevision' | 'consistentIndex'>> {
+  const meta = await db.bucket('meta', signal);
+  if (meta === undefined) throw notEtcd('bucket "meta" is missing');
+  const read = async (name: string): Promise<bigint> => parseMainRevision(await meta.get(Buffer.from(name), signal), name);
+  return {
+    compactRevision: max(await read('scheduledCompactRev'), await read('finishedCompactRev')),
+    consistentIndex: await readInteger(meta, 'consistent_index', signal),
+  };
+}
+
 /**
  * A compaction keeps the last put up to its revision, and only deletes can follow that put. If the
  * last record is further away than this, the revision was probably bumped. Mistaking that for a

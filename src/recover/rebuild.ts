@@ -10,6 +10,7 @@ import { checkRestored, type RestoredCheck } from '../restore/check/check.ts';
 import { resolveLocation } from '../restore/directory/location.ts';
 import { refused } from '../restore/errors.ts';
 import { newCluster, parseInitialCluster } from '../restore/identity.ts';
+import { lossSentences } from '../restore/from-data/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare.ts';
 import { accessAt, type RecoverContext } from './context.ts';
@@ -118,7 +119,7 @@ async function build(journal: RebuildJournal, request: SourceRequest, context: R
         );
       const performed = await performRestore(prepared, [], context);
       journal.restoreRecord = performed.built.record;
-      warnings.push(...performed.warnings);
+      warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));
     } finally {
       await prepared.close();
     }
@@ -156,7 +157,10 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     if (!signal.aborted) await service.stop(signal).then(() => leavePrivateAddress(journal, signal));
   }
   const { outcome, reasons } = result;
-  if (outcome === 'restored') return [`verified the data: HashKV ${compareRecord.hash}`, ...freed];
+  const { source } = journal.rebuild;
+  // The hash of reconstructed data was computed here, so it confirms only the copy.
+  const checked = source.kind === 'disk' && source.reconstruction !== undefined ? 'etcd has the data that was built' : 'verified the data';
+  if (outcome === 'restored') return [`${checked}: HashKV ${compareRecord.hash}`, ...freed];
   // Leases expire without any client, and some releases then cannot hash the earlier revision.
   if (outcome === 'agreed' || outcome === 'inconclusive')
     return [{ warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` }, ...freed];

@@ -3,12 +3,14 @@ import { join, resolve } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../local-data/mounts.ts';
-import { type LogApplier, rankData } from '../restore/candidates/choose.ts';
+import { checkDisk, isUnreadable } from '../restore/candidates/check-disk.ts';
+import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
 import { chooseBackup } from '../restore/choose-backup.ts';
 import { refused } from '../restore/errors.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
+import type { LogApplier } from '../restore/from-data/data-dir-source.ts';
 import { lastPoint } from '../restore/from-data/inspect.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
 import type { DatabaseSink } from '../restore/types.ts';
@@ -16,6 +18,7 @@ import { command } from '../util/quote.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
 import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
+import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Situation } from './situation.ts';
@@ -56,9 +59,11 @@ export function optionsFor(member: LocalMember, options: RestoreOptions, source:
 export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
   const { source, token, bump, etcdVersion, only, without, defragmented, acceptSuspect } = rebuild;
   const revision = source.revision === undefined ? undefined : BigInt(source.revision);
+  const loss = source.kind === 'disk' ? source.reconstruction?.loss : undefined;
+  const salvage = loss && { confirmed: loss };
   const from: Source =
     source.kind === 'disk'
-      ? { member: { ...applier, path: source.path, walDir: source.walDir, onto: source.onto, planned: false }, revision }
+      ? { member: { ...applier, salvage, path: source.path, walDir: source.walDir, onto: source.onto, planned: false }, revision }
       : source.kind === 'file'
         ? { file: source.path, revision }
         : { reference: source.id, revision };
@@ -83,7 +88,7 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
     return { ...(await openAndRead(source, situation, request, context)), ranked: undefined, skipped: [] };
   }
   const ranked = await rank(situation, request, context);
-  const skipped: string[] = [];
+  const skipped = ranked.sources.filter(isUnreadable).map((disk) => `${describeSource(disk)} cannot be used: ${disk.doubts.join('; ')}`);
   let failure: WardenError | undefined;
   const usable = ranked.sources.filter(({ unfit }) => unfit !== true);
   const [stored] = usable.filter(({ kind }) => kind !== 'disk');
@@ -93,31 +98,42 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
       const opened = await openAndRead(source, situation, request, context);
       const reached = revisionReached(opened.prepared);
       const isBehind = stored !== undefined && stored.clusterId === situation.current.clusterId && BigInt(stored.revision ?? 0) > reached;
-      if (candidate.kind !== 'disk' || !isBehind) return { ...opened, ranked, skipped };
+      const refusal = findIntactPeer(opened.prepared, ranked, situation);
+      if (refusal === undefined && (candidate.kind !== 'disk' || !isBehind)) return { ...opened, ranked, skipped };
       await opened.prepared.close();
+      if (refusal !== undefined) throw refusal;
       skipped.push(`${label} reaches only revision ${reached}`);
     } catch (error) {
-      const isOnto = 'member' in source && source.member.onto !== undefined;
-      if (!(error instanceof WardenError) || !(provesDamage(error.code) || (isOnto && error.code === 'refused'))) throw error;
+      if (!(error instanceof WardenError) || !provesDamage(error.code)) throw error;
       // Older backups are used only if the operator names one.
       if (candidate.kind !== 'disk') throw error;
-      skipped.push(`${label} cannot be used: ${error.message}`);
+      skipped.push(`${label} cannot be used: ${error.message}${error.hint === undefined ? '' : ` (${error.hint})`}`);
       failure = error;
     }
   }
   refuseNewerElsewhere(undefined, situation);
-  const doubts = ranked.sources.flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
-  throw new WardenError(failure?.code ?? 'nothing-found', ['no usable data was found', ...skipped, ...doubts].join('; '), {
-    hint:
-      context.inputs.catalog === undefined
-        ? 'name the store of the backups with --from, or run this on a host that still has its data'
-        : 'name a backup from `etcd-warden list`, or a snapshot file',
-  });
+  const doubts = ranked.sources
+    .filter((each) => !isUnreadable(each))
+    .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
+  const isDamaged = situation.disk === undefined && ranked.sources.some(isUnreadable);
+  throw new WardenError(
+    failure?.code ?? (isDamaged ? 'bolt-damaged' : 'nothing-found'),
+    ['no usable data was found', ...skipped, ...doubts].join('; '),
+    {
+      hint:
+        context.inputs.catalog === undefined
+          ? 'name the store of the backups with --from, or run this on a host that still has its data'
+          : 'name a backup from `etcd-warden list`, or a snapshot file',
+    },
+  );
 }
 
-async function rank({ member }: Situation, { elsewhere }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
+async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
   // The members are compared separately, and without access there is no quorum to find.
-  const ranked = (await rankData(member, { ...context.inputs, access: undefined }, { isAssumed: false, elsewhere }, context))!;
+  const inputs = { ...context.inputs, access: undefined };
+  // A readable disk is checked when it is opened.
+  const check = async (disk: DataSource): Promise<DataSource> => (isUnreadable(disk) ? checkDisk(disk, applier, inputs, context) : disk);
+  const ranked = (await rankData(member, inputs, { isAssumed: false, elsewhere, checkDisk: check }, context))!;
   const foreign = ranked.sources.find((source) => source.foreign === true && source.disk !== undefined);
   if (foreign !== undefined)
     throw refused(
@@ -135,9 +151,8 @@ interface Attempt {
 
 /** Lists the ways to get the data, newest first. If only one of this host's database and raft log is damaged, the other still counts. */
 function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation, applier: LogApplier): Attempt[] {
-  const backup = sources.find(({ kind }) => kind === 'backup');
   const usable = sources.filter(({ unfit }) => unfit !== true);
-  const damaged = sources.filter(({ disk, unfit, clusterId }) => disk !== undefined && unfit === true && clusterId === undefined);
+  const damaged = sources.filter(isUnreadable);
   return [...(usable[0]?.kind === 'disk' ? [] : damaged), ...usable].flatMap((candidate): Attempt[] => {
     const { kind, name, revision, disk, unfit } = candidate;
     const label = describeSource(candidate);
@@ -148,11 +163,7 @@ function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation
     if (unfit === true && isOwn)
       return [{ candidate, label: 'the database of this host', source: { file: own.database!, revision: undefined } }];
     const whole = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
-    const onto = backup && { member: { ...whole, onto: backup.name }, revision: undefined };
-    return [
-      ...(unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }]),
-      ...(onto === undefined ? [] : [{ candidate, label: 'the raft log of this host', source: onto }]),
-    ];
+    return unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }];
   });
 }
 
@@ -181,13 +192,36 @@ function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightin
   if (refusal !== undefined) throw refusal;
 }
 
+/** Intact data comes before a salvage, and before an older meta page if it is as new. */
+function findIntactPeer({ survivor }: PreparedRestore, { sources }: RankedSources, { sightings, current }: Situation): Refusal | undefined {
+  const base = survivor?.reconstruction?.base;
+  if (base !== 'salvage' && base !== 'older-meta-page') return undefined;
+  const own = sources.find(({ disk }) => disk !== undefined);
+  const running = sightings.flatMap(({ status }) => {
+    const peer = current.members.find(({ id, state }) => state !== 'self' && status !== undefined && id === hex(status.memberId));
+    return peer === undefined ? [] : [{ name: peer.name, index: status!.raftIndex }];
+  });
+  const stopped = sources.flatMap(({ name, host, index = '0', unfit }) =>
+    host === undefined || unfit ? [] : [{ name, index: BigInt(index) }],
+  );
+  const peer = [...running, ...stopped].find(({ index }) => base === 'salvage' || index >= BigInt(own?.index ?? 0));
+  if (peer === undefined) return undefined;
+  return new Refusal(
+    'newer-elsewhere',
+    `the database of this host is damaged, and ${peer.name} has its own copy of the data`,
+    `run \`etcd-warden recover\` on the host of ${peer.name}. To use this host's data anyway, name it with --from-data-dir`,
+  );
+}
+
 async function openAndRead(
   source: Source,
   { member, quorum, sightings }: Situation,
   { options, sink }: SourceRequest,
   context: RecoverContext,
 ): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
-  const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst: true as const } } : source;
+  // A member with a quorum keeps writing to its database.
+  const scanFirst = quorum === undefined || undefined;
+  const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst } } : source;
   const running = sightings.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
   const etcdVersion = options.etcdVersion ?? member.etcdVersion ?? running;
   const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
@@ -201,7 +235,6 @@ async function openAndRead(
     const [refusal] = prepared.refusals;
     if (refusal !== undefined) throw refusal;
     await sink?.restart();
-    // A member with a quorum keeps writing to its database.
     if (quorum === undefined || prepared.survivor?.usedBy === undefined || sink !== undefined)
       await prepared.request.source.readInto(sink ?? { write: () => undefined, restart: () => Promise.resolve() }, context.signal);
     return { prepared, source: fix(source, prepared, member) };
@@ -211,10 +244,13 @@ async function openAndRead(
   }
 }
 
-function fix(source: Source, { request, chosen }: PreparedRestore, { dataDir }: LocalMember): FixedSource {
+function fix(source: Source, { request, chosen, survivor }: PreparedRestore, { dataDir }: LocalMember): FixedSource {
   const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
-  if ('member' in source)
-    return { kind: 'disk', path: source.member.path, walDir: source.member.walDir, onto: source.member.onto, revision };
+  if ('member' in source) {
+    const { reconstruction } = survivor!;
+    const { path, walDir, onto = reconstruction?.backup } = source.member;
+    return { kind: 'disk', path, walDir, onto, revision, reconstruction };
+  }
   if ('file' in source) {
     const path = resolve(source.file);
     // An etcd that keeps crashing writes to its own database at each start.

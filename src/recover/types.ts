@@ -1,4 +1,5 @@
 /** What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings. */
+import type { Reconstruction } from '../restore/from-data/reconstruction.ts';
 import type { ConfirmedRebuild } from './decide/types.ts';
 import type { Pod } from './kubeadm/manifests.ts';
 import type { RebuildFacts } from './kubeadm/rebuild.ts';
@@ -10,6 +11,7 @@ export type FixedSource =
       readonly path: string;
       readonly walDir: string | undefined;
       readonly onto: string | undefined;
+      readonly reconstruction?: Reconstruction | undefined;
       readonly revision: string | undefined;
     }
   | { readonly kind: 'backup' | 'changes'; readonly id: string; readonly revision: string | undefined; readonly time: string }

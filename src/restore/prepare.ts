@@ -24,7 +24,8 @@ import { provesDamage } from '../verify/verify.ts';
 import { chooseBuilder } from './builder/choose.ts';
 import { chooseRecoveryPoint, type ChosenRecoveryPoint } from './changes/recovery-point-choice.ts';
 import { sourceOfRecoveryPoint } from './changes/point-in-time-source.ts';
-import { type BackupSelector, chooseBackup } from './choose-backup.ts';
+import { type BackupSelector, chooseBackup, isEligible } from './choose-backup.ts';
+import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import { checkTargets } from './directory/check.ts';
 import { lineageOf } from './directory/old-data.ts';
 import { parseOwner } from './directory/owner.ts';
@@ -33,7 +34,8 @@ import { isConfirmed } from './confirmation.ts';
 import { refuseControlCharacters, refused, usageError } from './errors.ts';
 import { deriveToken, newCluster } from './identity.ts';
 import type { Survivor } from './from-data/plan.ts';
-import { type BaseBackup, type DataDirOptions, openDataDirSource } from './from-data/data-dir-source.ts';
+import { type BaseBackup, type DataDirOptions, type DataDirSource, openDataDirSource } from './from-data/data-dir-source.ts';
+import { openMemberData, type StoredBase } from './from-data/member-data.ts';
 import { type NewestWrites, readNewestWrites } from './from-data/continuity.ts';
 import { suggestReadableBackup } from './archive-tier.ts';
 import { withFallbackHint } from './fallback-hint.ts';
@@ -77,6 +79,8 @@ export interface RestoreInputs {
   /** Empty for a file, which needs no catalog either. */
   readonly stores: readonly Store[];
   readonly catalog: Catalog | undefined;
+  /** Opens the stores if a member's database turns out to be damaged. An intact one needs no store. */
+  readonly withBackups?: ((work: (backups: BackupInputs) => Promise<void>) => Promise<void>) | undefined;
   /** The stores that contain the change log. Default: `stores`. */
   readonly changeStores?: readonly Store[] | undefined;
   readonly identities: readonly string[] | undefined;
@@ -149,7 +153,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       head: summary?.head,
       installed: await installedVersion,
     });
-    const content: Content = { ...options.content, revision: opened.revision };
+    const content: Content = { ...options.content, bump: bumpFor(options.content, opened), revision: opened.revision };
     const { initialCluster } = members;
     const token = options.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
     const cluster = newCluster(initialCluster, token);
@@ -265,6 +269,13 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
   }
 }
 
+/** Clients may have cached what a salvage has lost, and only a bump makes them read again. */
+function bumpFor({ bump }: RestoreOptions['content'], { survivor }: OpenedSource): Content['bump'] {
+  if (survivor?.reconstruction?.loss === undefined || typeof bump === 'object') return bump;
+  if (bump === 'none') throw usageError('--no-bump does not work with salvaged data', 'clients must not keep what they have cached');
+  return { by: DEFAULT_REVISION_BUMP };
+}
+
 function sourcePathsOf({ source, directory }: RestoreOptions): NeededPath[] {
   const path = 'file' in source ? source.file : 'member' in source ? source.member.path : undefined;
   return path === undefined ? [] : [{ path: resolve(directory, path), what: 'the source', isSource: true }];
@@ -336,12 +347,10 @@ async function openSource(options: RestoreOptions, inputs: RestoreInputs, contex
     return { source, chosen: undefined, summary, revision: revision === summary.head.revision ? undefined : revision, notes };
   }
   if ('member' in options.source) {
-    const { member } = options.source;
-    const base = member.onto === undefined ? undefined : await openBase(member.onto, inputs, context);
-    const source = await openDataDirSource(member, context, base);
-    const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries } = source;
+    const source = await openMember(options.source.member, inputs, context);
+    const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries, reconstruction } = source;
     const log = { unapplied: directory.log?.entries.length ?? 0, warnings: directory.warnings };
-    const survivor = { name: factsOf(directory).name, usedBy, noEtcd, etcdOrigin, lostEntries, log };
+    const survivor = { name: factsOf(directory).name, usedBy, noEtcd, etcdOrigin, lostEntries, log, reconstruction };
     return {
       source,
       chosen: undefined,
@@ -377,12 +386,31 @@ async function openSource(options: RestoreOptions, inputs: RestoreInputs, contex
   return { source, chosen, summary, revision: chosen.revision, notes: [...warnings, ...notes] };
 }
 
-/** Opens the backup given with `--onto`, which replaces a damaged database. */
-export async function openBase(
-  reference: string,
-  inputs: Pick<RestoreInputs, 'stores' | 'catalog' | 'identities'>,
+export type BackupInputs = Pick<RestoreInputs, 'stores' | 'catalog' | 'identities'>;
+
+/** Opens a member's data directory. A backup is its base if `--onto` says so, or if its database is damaged. */
+export async function openMember(
+  member: DataDirOptions,
+  inputs: BackupInputs & Pick<RestoreInputs, 'withBackups'>,
   context: JobContext,
-): Promise<BaseBackup> {
+): Promise<DataDirSource> {
+  if (member.onto !== undefined) return openDataDirSource(member, context, await openBase(member.onto, inputs, context));
+  const basesIn = (backups: BackupInputs): StoredBase[] =>
+    (backups.catalog?.backups ?? [])
+      .filter(isEligible)
+      .map(({ id, manifest }) => ({
+        id,
+        clusterId: manifest.clusterId,
+        databaseBytes: manifest.plain.bytes,
+        open: () => openBase(id, backups, context),
+      }))
+      .toReversed();
+  const { withBackups = (work) => work(inputs) } = inputs;
+  return openMemberData(member, (work) => withBackups((backups) => work(basesIn(backups))), context);
+}
+
+/** Opens the backup given with `--onto`, which replaces a damaged database. */
+export async function openBase(reference: string, inputs: BackupInputs, context: JobContext): Promise<BaseBackup> {
   const { catalog, stores, identities } = inputs;
   if (catalog === undefined) throw usageError('no store was specified', 'specify the store of the backup with --from');
   const chosen = chooseBackup(catalog, { reference }, context.now());

@@ -7,6 +7,7 @@ import type { RebuildJournal } from '../../recover/journal.ts';
 import { describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
 import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
+import { lossSentences, reconstructionText } from '../../restore/from-data/reconstruction.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
@@ -125,13 +126,17 @@ function sourceText(source: FixedSource, revision: bigint | string | undefined):
   if (source.kind === 'file') return `the file ${source.path}${at}`;
   if (source.kind !== 'disk')
     return `backup ${source.id}${source.kind === 'changes' ? ' plus the change log' : ''}, as of ${source.time}${at}`;
+  const { reconstruction } = source;
+  const damage = reconstruction && `the database in ${source.path} is damaged: ${reconstruction.damage}`;
+  if (reconstruction !== undefined && source.onto === undefined) return `${reconstructionText(reconstruction)}, because ${damage}`;
   return source.onto === undefined
     ? `the database and raft log in ${source.path}`
-    : `backup ${source.onto} plus the raft log in ${source.path}`;
+    : `backup ${source.onto} plus the raft log in ${source.path}${damage === undefined ? '' : `, because ${damage}`}`;
 }
 
 function sourceJson(source: FixedSource): Record<string, unknown> {
-  return { kind: source.kind, name: 'id' in source ? source.id : source.path, time: 'id' in source ? source.time : null };
+  const reconstruction = source.kind === 'disk' ? source.reconstruction : undefined;
+  return { kind: source.kind, name: 'id' in source ? source.id : source.path, time: 'id' in source ? source.time : null, reconstruction };
 }
 
 /** The reason for the ranking is misleading if its first source turned out to be unusable. */
@@ -173,6 +178,7 @@ function lostWritesOf(
   const isOlder = source.path !== dataDir || source.revision !== undefined;
   return [
     ...flaws,
+    ...lossSentences(source.reconstruction),
     dropped !== undefined &&
       `the last ${dropped.entries === 1 ? 'raft log entry' : `${dropped.entries} raft log entries`}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
     isOlder &&

@@ -13,7 +13,7 @@ import { cleanUpSteps, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import { type RebuildRequest, rebuildSteps } from '../../recover/rebuild.ts';
 import type { CommandResult } from '../command.ts';
 import { textOption } from '../options.ts';
-import { etcdFor, parseRestoreOptions, searchOptionsOf } from '../restore/options.ts';
+import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { ask, type Call, namedSourceOf, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
 
@@ -53,13 +53,15 @@ export function requestOf(
   const { stateDir } = context.config;
   const fromDataDir = textOption(invocation, 'fromDataDir');
   const own = fromDataDir !== undefined && resolve(fromDataDir) === member.dataDir ? { fromWalDir: member.walDir } : {};
-  // Here --etcd also applies if the recovery chooses a disk by itself.
-  const flags = { ...own, ...invocation.options, ...(fromDataDir === undefined && { etcd: undefined }) };
+  const named = namedSourceOf(invocation);
+  // Here --etcd and --salvage also apply if the recovery chooses a disk by itself.
+  const forAnyDisk = { ...(fromDataDir === undefined && { etcd: undefined }), ...(named === '' && { salvage: undefined }) };
+  const flags = { ...own, ...invocation.options, ...forAnyDisk };
   const options = parseRestoreOptions({ ...invocation, options: flags }, context.cluster, stateDir);
   return {
     options: { ...options, owner: options.owner ?? member.owner },
-    named: namedSourceOf(invocation),
-    applier: etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir),
+    named,
+    applier: { ...etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir), ...salvageOf(invocation) },
     elsewhere: searchOptionsOf(invocation).elsewhere,
     flags: remoteFlagsOf(invocation),
     controlPlane: needsControlPlane ? controlPlane : undefined,

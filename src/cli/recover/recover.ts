@@ -75,7 +75,9 @@ function refuseMixedModes(invocation: Invocation): void {
   const [mode, other] = ['join', 'undo'].filter((name) => options[name] !== undefined);
   if (other !== undefined) throw usageError('specify either --join or --undo, not both');
   if (textOption(invocation, 'join')?.trim() === '') throw usageError('--join needs the host on which `etcd-warden recover` runs');
-  const misplaced = [...SOURCE_OPTIONS, 'survivor', ...(mode === 'join' ? ['lost'] : [])].find((name) => options[name] !== undefined);
+  const misplaced = [...SOURCE_OPTIONS, 'survivor', 'salvage', ...(mode === 'join' ? ['lost'] : [])].find(
+    (name) => options[name] !== undefined,
+  );
   if (mode !== undefined && (args[0] ?? misplaced) !== undefined)
     throw usageError(`--${mode} does not work with ${args[0] ?? `--${flagOf(misplaced!)}`}`, 'only the first host chooses the data');
 }

@@ -140,19 +140,21 @@ export function candidatesJson({ sources, best, why, unknown }: RankedSources): 
   return {
     why,
     ...(unknown === undefined ? {} : { unknown }),
-    sources: sources.map(({ disk: _disk, foreign: _foreign, reported: _reported, doubts, unfit = false, ...facts }) => ({
-      ...nullable({
-        host: undefined,
-        term: undefined,
-        index: undefined,
-        waiting: undefined,
-        memberId: undefined,
-        ...facts,
+    sources: sources.map(
+      ({ disk: _disk, foreign: _foreign, reported: _reported, reconstructed: _reconstructed, doubts, unfit = false, ...facts }) => ({
+        ...nullable({
+          host: undefined,
+          term: undefined,
+          index: undefined,
+          waiting: undefined,
+          memberId: undefined,
+          ...facts,
+        }),
+        doubts,
+        usable: !unfit,
+        newest: best !== undefined && best.kind === facts.kind && best.name === facts.name && best.place === facts.place,
       }),
-      doubts,
-      usable: !unfit,
-      newest: best !== undefined && best.kind === facts.kind && best.name === facts.name && best.place === facts.place,
-    })),
+    ),
   };
 }
 

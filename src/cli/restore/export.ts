@@ -8,15 +8,17 @@ import type { Catalog } from '../../catalog/types.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { textOption } from '../options.ts';
-import type { BaseBackup } from '../../restore/from-data/data-dir-source.ts';
+import { DEFAULT_REVISION_BUMP } from '../../restore/database/revision-bump.ts';
+import { reconstructionText } from '../../restore/from-data/reconstruction.ts';
 import { printNote } from '../output/terminal.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
+import { backupsOnDemand } from './base-backups.ts';
 import { withChangeStores } from './change-stores.ts';
-import { etcdFor } from './options.ts';
+import { etcdFor, salvageOf } from './options.ts';
 import { selectorFor, type RecoveryPointSelector } from './recovery-point-selector.ts';
 
-type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>) => Promise<CommandResult>;
+type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>, assurance?: string) => Promise<CommandResult>;
 
 export async function exportRecoveryPoint(
   invocation: Invocation,
@@ -58,8 +60,8 @@ export async function isDataDir(reference: string): Promise<boolean> {
 export async function exportDataDir(invocation: Invocation, reference: string, save: Save): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
   const walDir = textOption(invocation, 'fromWalDir');
-  const [{ openDataDirSource }, { exportSource }] = await Promise.all([
-    import('../../restore/from-data/data-dir-source.ts'),
+  const [{ openMember }, { exportSource }] = await Promise.all([
+    import('../../restore/prepare.ts'),
     import('../../backup/transfer/export-point-in-time.ts'),
   ]);
   const location = {
@@ -69,18 +71,26 @@ export async function exportDataDir(invocation: Invocation, reference: string, s
     scanFirst: true,
   } as const;
   const etcd = etcdFor(textOption(invocation, 'etcd'), settingsForFile(loaded), context.config.stateDir);
-  const saveAll = async (base?: BaseBackup): Promise<CommandResult> => {
-    const source = await openDataDirSource({ ...location, ...etcd }, context, base);
-    for (const note of source.notes) printNote(output, note);
-    return save(source.databaseBytes, (sink) => exportSource(source, reference, sink, context.signal));
-  };
   const onto = textOption(invocation, 'onto');
-  if (onto === undefined) return saveAll();
-  const { openBase } = await import('../../restore/prepare.ts');
+  const saveAll = async (inputs: Parameters<typeof openMember>[1]): Promise<CommandResult> => {
+    const salvage = salvageOf(invocation).salvage && { bump: DEFAULT_REVISION_BUMP };
+    const source = await openMember({ ...location, ...etcd, onto, salvage }, inputs, context);
+    const { notes, reconstruction, databaseBytes } = source;
+    for (const note of notes) printNote(output, note);
+    // A member's disk has no hash that would verify it.
+    const assurance = reconstruction === undefined ? 'checked' : reconstructionText(reconstruction);
+    try {
+      const saved = await save(databaseBytes, (sink) => exportSource(source, reference, sink, context.signal), assurance);
+      return saved.json === undefined ? saved : { ...saved, json: { ...saved.json, notes, reconstruction } };
+    } finally {
+      await source.close();
+    }
+  };
+  if (onto === undefined)
+    return saveAll({ stores: [], catalog: undefined, identities: undefined, withBackups: backupsOnDemand(invocation) });
   return withCatalog(
     invocation,
-    async ({ stores, settings, catalog }) =>
-      saveAll(await openBase(onto, { stores, catalog, identities: await loadIdentities(settings) }, context)),
+    async ({ stores, settings, catalog }) => saveAll({ stores, catalog, identities: await loadIdentities(settings) }),
     { signed: true },
   );
 }

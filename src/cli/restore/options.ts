@@ -4,9 +4,9 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
-import type { LogApplier, SearchOptions } from '../../restore/candidates/choose.ts';
+import type { SearchOptions } from '../../restore/candidates/choose.ts';
 import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
-import type { DataDirOptions } from '../../restore/from-data/data-dir-source.ts';
+import type { DataDirOptions, LogApplier } from '../../restore/from-data/data-dir-source.ts';
 import { ANY_ETCD } from '../../restore/from-data/plan.ts';
 import type { RestoreOptions } from '../../restore/prepare.ts';
 import type { Content } from '../../restore/types.ts';
@@ -82,7 +82,9 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
   const walDir = pathOf(given, 'fromWalDir');
   const etcd = textOption(given, 'etcd');
   if (path === undefined) {
-    const misplaced = ['fromWalDir', 'etcd', 'onto'].find((name) => given.options[name] !== undefined);
+    // A plan may choose a disk by itself.
+    const needsDisk = ['fromWalDir', 'etcd', 'onto', ...(given.options['plan'] === true ? [] : ['salvage'])];
+    const misplaced = needsDisk.find((name) => given.options[name] !== undefined);
     if (misplaced === undefined) return undefined;
     throw usageError(
       `--${flagOf(misplaced)} also needs --from-data-dir`,
@@ -101,6 +103,7 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
     walDir: walDir === undefined ? undefined : resolve(walDir),
     ...etcdFor(etcd, cluster, stateDir),
     ...(onto === undefined ? {} : { onto }),
+    ...salvageOf(given),
     planned: given.options['plan'] === true,
   };
 }
@@ -115,6 +118,17 @@ export function etcdFor(named: string | undefined, cluster: ClusterConfig | unde
     etcdRequired: named !== undefined,
     directory: cluster?.drill.folder ?? stateDir,
   };
+}
+
+/** @throws WardenError `usage` */
+export function salvageOf({ options }: RestoreArgs): Pick<DataDirOptions, 'salvage'> {
+  if (options['salvage'] !== true) return {};
+  if (options['onto'] !== undefined)
+    throw usageError(
+      '--salvage does not work with --onto',
+      '--onto uses nothing of the damaged database. Without it, the backups are still tried first',
+    );
+  return { salvage: {} };
 }
 
 /** Returns the snapshot file to restore, or undefined if a backup is restored. */

@@ -1,7 +1,7 @@
 /** Implements `restore --plan`. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { errorDetails, type WardenError } from '../../errors.ts';
+import { errorDetails, WardenError } from '../../errors.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
@@ -15,7 +15,7 @@ import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost } from './candidates-report.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
 import { localDataJson, remoteDataJson } from './member-data-json.ts';
-import { etcdFor, searchOptionsOf } from './options.ts';
+import { etcdFor, salvageOf, searchOptionsOf } from './options.ts';
 import { ownFlags, planFlagsOf } from './plan-input.ts';
 import { leftOutHeadline, planText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
@@ -38,7 +38,8 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
   const { context } = invocation;
   const inputs = { ...call.inputs, instances: await listInstances(context.signal) };
   const inPods = pods?.podRestoreFor(given);
-  const search = { ...searchOptionsOf(invocation), applier: etcdFor(undefined, settings, context.config.stateDir) };
+  const applier = { ...etcdFor(undefined, settings, context.config.stateDir), ...salvageOf(invocation) };
+  const search = { ...searchOptionsOf(invocation), applier };
   const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
   const { ranked } = choice;
   const memberData = { best: ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
@@ -47,7 +48,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
     return { ...result, json: { ...remoteDataJson(memberData), ...(json as object) } };
   }
   const { options } = choice;
-  if (noBackupError !== undefined && !('member' in options.source)) throw noBackupError;
+  if (noBackupError !== undefined && !('member' in options.source)) throw withUnfitDisks(noBackupError, ranked);
   const { prepared, plan, preview } = await runPlan(
     options,
     inputs,
@@ -70,6 +71,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       outcome: 'planned',
       ...plan,
       notes: prepared.notes,
+      reconstruction: prepared.survivor?.reconstruction,
       refusals: prepared.refusals.map(errorDetails),
       ...(compared === undefined ? localDataJson(plan, prepared, memberData) : { preview: compared.json }),
       ...(ranked === undefined ? {} : { newest: candidatesJson(ranked) }),
@@ -83,6 +85,14 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       planText(plan),
     ],
   };
+}
+
+/** Without a backup, it matters why a disk cannot be used. */
+function withUnfitDisks(error: WardenError, ranked: RankedSources | undefined): WardenError {
+  const reasons = (ranked?.sources ?? []).flatMap(({ place, doubts, unfit }) => (unfit === true ? [`${place}: ${doubts.at(-1)}`] : []));
+  return reasons.length === 0
+    ? error
+    : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
 }
 
 function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: RankedSources, best: DataSource): CommandResult {

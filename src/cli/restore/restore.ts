@@ -12,6 +12,7 @@ import type { CommandResult, Invocation } from '../command.ts';
 import { textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
+import { backupsOnDemand } from './base-backups.ts';
 import { previewDisk } from './candidates-report.ts';
 import { withChangeStores } from './change-stores.ts';
 import { parseRestoreOptions, searchOptionsOf, snapshotFileOf } from './options.ts';
@@ -38,7 +39,8 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
   const { fromDataDir, onto } = invocation.options;
   if (snapshotFileOf(invocation) !== undefined || (fromDataDir !== undefined && onto === undefined)) {
     const settings = settingsForFile(invocation.loaded);
-    return dispatch({ invocation, settings, inputs: await loadInputs(settings, NO_BACKUPS), pods });
+    const inputs = { ...(await loadInputs(settings, NO_BACKUPS)), withBackups: backupsOnDemand(invocation) };
+    return dispatch({ invocation, settings, inputs, pods });
   }
   let isListed = false;
   const fromBackups = withCatalog(

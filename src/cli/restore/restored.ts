@@ -2,6 +2,7 @@
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { reconstructionText } from '../../restore/from-data/reconstruction.ts';
 import type { PerformedRestore } from '../../restore/perform.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import type { RestorePlan } from '../../restore/plan/types.ts';
@@ -57,7 +58,8 @@ export function restoredText(
 }
 
 function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: PreparedRestore): string {
-  if (survivor !== undefined) return `the data of ${survivor.name}, as found on its disk`;
+  if (survivor !== undefined)
+    return `the data of ${survivor.name}, ${survivor.reconstruction === undefined ? 'as found on its disk' : reconstructionText(survivor.reconstruction)}`;
   const revision = chosen?.recoveryPoint?.revision;
   if (revision !== undefined)
     return `its SHA-256 matches, and all changes up to revision ${revision} are present${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the data matches the last HashKV recorded from a member before that point`}`;
@@ -97,6 +99,7 @@ export function restoredJson(
       ...pick(database.source, 'store', 'databaseBytes', 'databaseSha256', 'compared'),
       ...changesJson(prepared, database),
     },
+    reconstruction: prepared.survivor?.reconstruction,
     clusterId: hex(cluster.clusterId),
     token: cluster.token,
     attempt: record.attempt,

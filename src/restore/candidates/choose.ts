@@ -2,15 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';
-import type { DataDirOptions } from '../from-data/data-dir-source.ts';
+import type { DataDirOptions, LogApplier } from '../from-data/data-dir-source.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare.ts';
 import { patternOf } from '../targets.ts';
-import { findNewestData } from './find-newest.ts';
+import { checkDisk } from './check-disk.ts';
+import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
-
-/** The etcd binary that applies a member's raft log, and its scratch directory. */
-export type LogApplier = Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory'>;
 
 export interface SearchOptions {
   /** No option named the endpoints, so they may lead to an unrelated cluster. */
@@ -38,7 +36,9 @@ export async function chooseData(
   // The restore Jobs of a StatefulSet read backups, not disks.
   const isForPods = options.inPods !== undefined;
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
-  const found = asksForNewest(options) ? await rankData(where, inputs, search, context) : undefined;
+  // A plan must not stop a cluster for a disk that turns out to be damaged.
+  const check = isForPods ? undefined : (disk: DataSource) => checkDisk(disk, search.applier, inputs, context);
+  const found = asksForNewest(options) ? await rankData(where, inputs, { ...search, checkDisk: check }, context) : undefined;
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
   const best = ranked?.best;
   if (ranked === undefined || best === undefined || best.kind === 'backup') return { kind: 'requested', ranked, options };
@@ -61,13 +61,13 @@ export function asksForNewest({ source }: Pick<RestoreOptions, 'source'>): boole
 export async function rankData(
   { dataDir, walDir }: Pick<RestoreOptions, 'dataDir' | 'walDir'>,
   { access, catalog, stores, changeStores = stores, instances }: RestoreInputs,
-  { isAssumed, elsewhere }: SearchOptions,
+  { isAssumed, elsewhere, checkDisk: check }: SearchOptions & Pick<SourceSearch, 'checkDisk'>,
   { signal, progress }: JobContext,
 ): Promise<RankedSources | undefined> {
   progress({ step: 'look', message: 'searching for the newest data' });
   const segments = async (): Promise<readonly StoredSegment[]> =>
     catalog === undefined ? [] : (await readStoredChanges(changeStores, catalog.cluster, signal)).segments;
-  return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere, instances }, signal);
+  return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere, instances, checkDisk: check }, signal);
 }
 
 /** All hosts in a plan must use the same token, and the file from which it could be derived does not exist yet. */

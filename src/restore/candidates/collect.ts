@@ -103,9 +103,7 @@ export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Prom
       ...common,
       ...nothing,
       name: basename(dataDir),
-      doubts: [
-        `its database cannot be read: ${error.message}. Its raft log can still be applied to a backup: --from-data-dir ${dataDir} --onto latest`,
-      ],
+      doubts: [`its database cannot be read: ${error.message}. --from-data-dir ${dataDir} tries to reconstruct it from its raft log`],
       unfit: true,
     };
   }

@@ -32,6 +32,8 @@ export interface SourceSearch {
   readonly walDir: string | undefined;
   /** The data directories that other hosts reported. */
   readonly elsewhere?: readonly DataSource[] | undefined;
+  /** Takes a closer look at a disk on this host, before the sources are ranked. */
+  readonly checkDisk?: ((disk: DataSource) => Promise<DataSource>) | undefined;
   /** The instances of this host, if the caller has just listed them. */
   readonly instances?: readonly EtcdInstance[] | undefined;
 }
@@ -49,7 +51,8 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
   const members = view === undefined ? [] : survivorsIn(view);
   const { locations, running } = await locateDisks(search, view, signal);
   const found = await Promise.all(locations.map((location) => inspectDisk(location, signal)));
-  const disks = found.filter((disk) => disk !== undefined).map((disk) => withDefaultIdChecked(disk, catalog));
+  const disks: DataSource[] = [];
+  for (const disk of found) if (disk !== undefined) disks.push(withDefaultIdChecked((await search.checkDisk?.(disk)) ?? disk, catalog));
   const sources = [...mergeSources(members, disks), ...elsewhere, ...(catalog === undefined ? [] : storedSources(catalog, segments))];
   const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
   const records = catalog === undefined ? [] : successionsOf(catalog);

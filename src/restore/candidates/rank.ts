@@ -34,7 +34,8 @@ export function rankSourcesForPods({ sources: found, unknown }: Pick<RankedSourc
 
 /** Logs of different clusters cannot be compared: a restored cluster starts at term 1 again, and the old disks may still exist. */
 function newestFirst(survivors: readonly DataSource[]): DataSource[] {
-  const byLog = (a: DataSource, b: DataSource): number => compare(b.term, a.term) || compare(b.index, a.index);
+  const byLog = (a: DataSource, b: DataSource): number =>
+    compare(b.term, a.term) || compare(b.index, a.index) || Number(a.reconstructed ?? false) - Number(b.reconstructed ?? false);
   return [...Map.groupBy(survivors, ({ clusterId }) => clusterId).values()]
     .map((group) => ({ group: group.toSorted(byLog), lastMs: Math.max(...group.map(lastWrittenMs)) }))
     .toSorted((a, b) => (a.lastMs === b.lastMs ? byLog(a.group[0]!, b.group[0]!) : b.lastMs - a.lastMs))

@@ -33,6 +33,8 @@ export interface DataSource {
   readonly disk?: DiskLocation | undefined;
   /** Warnings about the source. `doubts` is their name in JSON. */
   readonly doubts: readonly string[];
+  /** Set if the database of a disk is damaged, and the other facts describe its reconstruction. */
+  readonly reconstructed?: true | undefined;
   /** Set if the source must not be used without an operator's decision. The last element of `doubts` gives the reason. */
   readonly unfit?: true | undefined;
   /** Set if the source is unfit only because it belongs to a different cluster. */

@@ -59,9 +59,15 @@ export async function runPlan(
     const plan = await completePlan(input, [...(replacesHosts ? absentMembersOf(prepared, input, inputs) : []), ...old.warnings, ...found]);
     if (!('member' in options.source))
       return { prepared, plan, preview: await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context) };
-    const { path, walDir, etcd, onto } = options.source.member;
+    const { path, walDir, etcd, salvage, onto = prepared.survivor?.reconstruction?.backup } = options.source.member;
     const { storeFlags, ...commands } = planning.survivorCommands(platform);
-    const ontoFlags = onto === undefined ? [] : ['--onto', onto, ...storeFlags];
+    // A salvage takes older versions of lost keys from the backups.
+    const mayNeedStores = onto !== undefined || (inputs.catalog !== undefined && salvage !== undefined);
+    const ontoFlags = [
+      ...(onto === undefined ? [] : ['--onto', onto]),
+      ...(salvage ? ['--salvage'] : []),
+      ...(mayNeedStores ? storeFlags : []),
+    ];
     const survivor = { ...prepared.survivor!, ...commands, dataDir: path, walDir, etcd, onto: ontoFlags };
     return {
       prepared,

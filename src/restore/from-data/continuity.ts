@@ -136,7 +136,7 @@ export function digestOf(value: Buffer): string {
   return createHash('sha256').update(value).digest('base64');
 }
 
-function explains({ puts, deletions, revokedLease }: EntryWrites, { key, digest, lease }: StoredWrite): boolean {
+export function explains({ puts, deletions, revokedLease }: EntryWrites, { key, digest, lease }: StoredWrite): boolean {
   if (digest === undefined) return revokedLease !== undefined || deletions.some((deletion) => isDeleted(key, deletion));
   return puts.some(
     (put) => put.key.equals(key) && (put.lease ?? lease) === lease && (put.value === undefined || digestOf(put.value) === digest),

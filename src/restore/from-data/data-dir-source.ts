@@ -3,24 +3,27 @@
  * still has. The directory is never modified.
  */
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import { openFile } from '../../archive/file-access.ts';
-import { WardenError } from '../../errors.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import type { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { identifyProcessUsing, type UsingProcess } from '../../local-data/in-use.ts';
+import { historyBroken } from '../../mvcc/errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
 import { command } from '../../util/quote.ts';
-import { provesDamage } from '../../verify/verify.ts';
+import { readAhead } from '../database/rewrite.ts';
 import { refused } from '../errors.ts';
 import type { SnapshotSummary } from '../snapshot-summary.ts';
 import type { SourceContext } from '../snapshot-source.ts';
 import type { RestoreSource } from '../types.ts';
+import { auditDatabase } from './audit.ts';
 import { findBinarySupply, findLogEtcd } from './binary-supply.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
-import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText } from './inspect.ts';
+import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
 import { SAVED_DATA, type Survivor } from './plan.ts';
-import type { RaftLog } from './raft-log.ts';
-import { readApplied, readFile, type DataDirReadOptions } from './read-database.ts';
+import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
+import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
+import type { Loss, Reconstruction } from './reconstruction.ts';
 
 export interface DataDirOptions extends DataDirReadOptions {
   /** The `--wal-dir` directory, if etcd used one. */
@@ -31,9 +34,21 @@ export interface DataDirOptions extends DataDirReadOptions {
   readonly etcdRequired?: boolean;
   /** The ID of a backup to use instead of the database. */
   readonly onto?: string | undefined;
+  /** Set if data may be lost, should no exact base exist. */
+  readonly salvage?:
+    | {
+        /** Added to the revision, unless a restore bumps it afterwards. */
+        readonly bump?: bigint;
+        /** The operator has accepted this loss, and no other. */
+        readonly confirmed?: Loss;
+      }
+    | undefined;
   /** Only a plan is being created, so etcd may still be running on the directory. */
   readonly planned: boolean;
 }
+
+/** The etcd binary that applies a member's raft log, its scratch directory, and whether data may be lost. */
+export type LogApplier = Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory' | 'salvage'>;
 
 export interface DataDirSource extends RestoreSource {
   readonly summary: SnapshotSummary;
@@ -43,6 +58,8 @@ export interface DataDirSource extends RestoreSource {
   readonly noEtcd: Survivor['noEtcd'];
   readonly etcdOrigin: Survivor['etcdOrigin'];
   readonly lostEntries: number;
+  /** Set if the member's database is damaged, and another base was found. */
+  readonly reconstruction?: Reconstruction;
   readonly notes: readonly string[];
 }
 
@@ -59,7 +76,7 @@ export interface BaseBackup {
 export async function openDataDirSource(options: DataDirOptions, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
   const { path, walDir } = options;
   const { signal } = context;
-  const usedBy = await findProcessUsing([path, ...(walDir === undefined ? [] : [walDir])], signal);
+  const usedBy = await findUser(options, signal);
   if (usedBy !== undefined && !options.planned)
     throw refused(
       `${path} is in use: ${usedBy.description}`,
@@ -67,20 +84,16 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     );
   const directory =
     base === undefined
-      ? await inspectDataDir(path, walDir, signal).catch((error: unknown) => {
-          throw withOntoHint(error);
-        })
+      ? await inspectDataDir(path, walDir, signal)
       : await inspectRaftLog(path, walDir, { ...base, databaseBytes: base.source.databaseBytes }, signal);
   const { log, applied, summary, databaseBytes } = directory;
   if (log === undefined) throw missingLogError(directory);
-  if (base !== undefined) requireContinued(base.source, directory, log);
   const unapplied = log.entries.length;
-  const wal = walDir ?? join(path, 'member', 'wal');
-  if (unapplied > 0 && base !== undefined) await requireLogOfBackup(wal, directory, base, signal);
-  if (unapplied > 0 && base === undefined && usedBy === undefined)
-    await requireLogOfDatabase(wal, directory, signal).catch((error: unknown) => {
-      throw withOntoHint(error);
-    });
+  // A running etcd reuses the pages that a long read has yet to reach.
+  const isChecked = base === undefined && (usedBy === undefined || options.scanFirst === true);
+  if (base !== undefined) await requireLogAfterBackup(options, directory, base, signal);
+  const warnings = [...directory.warnings, ...(isChecked ? await checkDatabase(options, { ...directory, log }, context) : [])];
+  const readOptions = { ...options, scanFirst: isChecked ? undefined : options.scanFirst };
   const release = releaseOf(summary.head);
   // By the time a running member is stopped, its log may have more entries. A plan passes a configured binary on as --etcd.
   const isNeeded = unapplied > 0 || usedBy !== undefined || (options.planned && options.etcd !== undefined);
@@ -99,26 +112,24 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
   const noEtcd = typeof binary === 'string' ? { reason: binary, ...(await findBinarySupply(usedBy?.pid, release)) } : undefined;
   const etcd = typeof binary === 'string' || unapplied === 0 ? undefined : binary;
   const last = etcd === undefined ? applied : lastPoint(directory);
-  const parts = [log.clusterId, log.memberId, last.term, last.index, summary.head.revision].map(String);
   return {
     name: options.planned ? SAVED_DATA : path,
     backup: undefined,
     clusterId: hex(log.clusterId),
-    // Copies of the same directory restore to the same cluster, unless a copy is only partly usable.
-    identity: createHash('sha256').update(JSON.stringify(parts)).digest('hex'),
+    identity: identityOf(log, last, summary),
     databaseBytes,
     proof: undefined,
     encrypted: false,
     kubernetes: summary.kubernetes,
     summary,
-    directory,
+    directory: { ...directory, warnings },
     usedBy,
     noEtcd,
     etcdOrigin: typeof binary === 'object' ? binary.origin : undefined,
     lostEntries: noEtcd === undefined ? 0 : unapplied,
     notes: [
       `${path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`,
-      ...directory.warnings,
+      ...warnings,
       ...(noEtcd === undefined || unapplied === 0 || options.planned
         ? []
         : [
@@ -128,27 +139,32 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     readInto(sink, readSignal) {
       const readContext = { ...context, signal: readSignal };
       if (base !== undefined && etcd === undefined) return base.source.readInto(sink, readSignal);
-      const reading =
-        etcd === undefined
-          ? readFile(directory.database!, options, sink, readContext)
-          : etcd.use(
-              (found) => readApplied({ ...directory, log }, { etcd: found, options, base: base?.source }, sink, readContext),
-              readSignal,
-            );
-      return reading.catch((error: unknown) => {
-        throw base === undefined ? withOntoHint(error) : error;
-      });
+      if (etcd === undefined) return readFile(directory.database!, readOptions, sink, readContext);
+      return etcd.use(
+        (found) => readApplied({ ...directory, log }, { etcd: found, options: readOptions, base: base?.source }, sink, readContext),
+        readSignal,
+      );
     },
     close: async () => base?.source.close(),
   };
 }
 
-function withOntoHint(error: unknown): unknown {
-  if (!(error instanceof WardenError) || !provesDamage(error.code)) return error;
-  return new WardenError(error.code, `the member's database is damaged: ${error.message}`, {
-    hint: "the member's raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
-    cause: error,
-  });
+/** Copies of the same directory restore to the same cluster, unless a copy is only partly usable. */
+export function identityOf({ clusterId, memberId }: RaftLog, last: LogPoint, { head }: SnapshotSummary): string {
+  const parts = [clusterId, memberId, last.term, last.index, head.revision].map(String);
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex');
+}
+
+/** @throws WardenError `refused` */
+export async function requireLogAfterBackup(
+  options: DataDirOptions,
+  directory: DataDirectory,
+  base: BaseBackup,
+  signal: AbortSignal,
+): Promise<void> {
+  if (directory.log === undefined) throw missingLogError(directory);
+  requireContinued(base.source, directory, directory.log);
+  if (directory.log.entries.length > 0) await requireLogOfBackup(walDirectoryIn(options), directory, base, signal);
 }
 
 function requireContinued({ name, backup }: RestoreSource, { path, applied }: DataDirectory, log: RaftLog): void {
@@ -172,31 +188,47 @@ async function requireLogOfBackup(wal: string, { applied }: DataDirectory, base:
   );
 }
 
-/** The database may have been replaced, or --from-wal-dir may be wrong. Both normally belong together, so only a contradiction counts. */
-async function requireLogOfDatabase(wal: string, { database, applied, summary }: DataDirectory, signal: AbortSignal): Promise<void> {
-  const file = await openFile(database!);
-  let newest: NewestWrites;
+/**
+ * The database may be damaged or replaced, or --from-wal-dir may be wrong. Database and log normally belong together, so
+ * only a contradiction counts.
+ * @returns warnings
+ */
+async function checkDatabase(
+  options: DataDirOptions,
+  directory: DataDirectory & { readonly log: RaftLog },
+  context: SourceContext,
+): Promise<string[]> {
+  const { summary, log, database = '' } = directory;
+  const { signal } = context;
+  const [wal, applied] = [walDirectoryIn(options), directory.applied.index];
+  // If its database is missing, etcd creates an empty one.
+  if (summary.head.revision === 1n && (summary.head.consistentIndex ?? 0n) === 0n && log.snapshot.index > 0)
+    throw historyBroken(`it is empty, but the member has a raft snapshot at entry ${log.snapshot.index}`);
+  await scanFile(database, context, options.path);
+  const file = await openFile(database);
   try {
-    newest = await readNewestWrites(file, signal);
+    const newest = await readNewestWrites(file, signal);
+    const found = log.entries.length === 0 ? undefined : await checkContinuity(wal, applied, { summary, newest }, signal);
+    if (found?.kind === 'other')
+      throw new UnusableDatabase('refused', `the raft log in ${wal} belongs to a different history than ${database}: ${found.reason}`, {
+        hint: `check --from-wal-dir, apply the log to a backup with --onto, or restore the database alone (\`${command('etcd-warden', 'restore', database)}\`). Nothing was changed`,
+      });
+    const wholeLog = await readRaftLog(wal, 0, signal);
+    const db = await openBolt(readAhead(file), signal);
+    return typeof wholeLog === 'string' ? [] : await auditDatabase({ db, summary, applied }, wholeLog, signal);
   } finally {
     await file.close();
   }
-  const found = await checkContinuity(wal, applied.index, { summary, newest }, signal);
-  if (found.kind === 'other')
-    throw refused(
-      `the raft log in ${wal} belongs to a different history than ${database}: ${found.reason}`,
-      `check --from-wal-dir, apply the log to a backup with --onto, or restore the database alone (\`${command('etcd-warden', 'restore', database!)}\`). Nothing was changed`,
-    );
 }
 
 /** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */
 function missingLogError({ path, database, warnings }: DataDirectory): WardenError {
-  return refused(
-    warnings.at(-1)!,
-    `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
-  );
+  return new UnusableDatabase('refused', warnings.at(-1)!, {
+    hint: `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
+  });
 }
 
-function findProcessUsing(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+export function findUser({ path, walDir }: DataDirOptions, signal: AbortSignal): Promise<UsingProcess | undefined> {
+  const paths = [path, ...(walDir === undefined ? [] : [walDir])];
   return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
 }

@@ -9,6 +9,7 @@ import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
+import { walDirectoryOf } from '../../local-data/data-dir.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../snapshot-summary.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
@@ -29,6 +30,9 @@ export interface DataDirectory {
   readonly writtenMs: number;
 }
 
+/** The database shows no damage, but its raft log does not continue it. Another base may do. */
+export class UnusableDatabase extends WardenError {}
+
 /** A running etcd can write to the pages that are being read. */
 const MAX_READ_ATTEMPTS = 5;
 const RETRY_DELAY_MS = 100;
@@ -43,9 +47,10 @@ const FIRST_DATA_INDEX = 3;
  */
 export async function inspectDataDir(path: string, walDir: string | undefined, signal: AbortSignal): Promise<DataDirectory> {
   const snap = join(path, 'member', 'snap');
-  const wal = walDir ?? join(path, 'member', 'wal');
+  const wal = walDirectoryIn({ path, walDir });
   const own = join(snap, 'db');
-  if (!(await isFile(own))) throw await diagnoseMissingDatabase(path);
+  if (!(await isFile(own)))
+    throw (await listWalFiles(wal)).length > 0 ? new WardenError('not-bolt', `${own} is missing`) : await diagnoseMissingDatabase(path);
   const first = await readDatabase(own, signal);
   let found = { database: own, ...first, log: await readRaftLog(wal, first.applied, signal) };
   const warnings: string[] = [];
@@ -78,7 +83,7 @@ export async function inspectRaftLog(
   { summary, databaseBytes }: Pick<DataDirectory, 'summary' | 'databaseBytes'>,
   signal: AbortSignal,
 ): Promise<DataDirectory> {
-  const wal = walDir ?? join(path, 'member', 'wal');
+  const wal = walDirectoryIn({ path, walDir });
   const applied = appliedIn(summary.head);
   const { log, warnings } = evaluateLog(await readRaftLog(wal, applied, signal), applied);
   return {
@@ -91,6 +96,10 @@ export async function inspectRaftLog(
     warnings,
     writtenMs: await readNewestMtimeMs(await listWalFiles(wal)),
   };
+}
+
+export function walDirectoryIn({ path, walDir }: { readonly path: string; readonly walDir: string | undefined }): string {
+  return walDirectoryOf({ dataDir: path, walDir });
 }
 
 function evaluateLog(log: RaftLog | string, applied: number): Pick<DataDirectory, 'log' | 'warnings'> {
@@ -130,7 +139,7 @@ async function readDatabase(path: string, signal: AbortSignal): Promise<Database
   }
 }
 
-function appliedIn({ consistentIndex }: Head): number {
+export function appliedIn({ consistentIndex }: Pick<Head, 'consistentIndex'>): number {
   return Math.max(Number(consistentIndex ?? 0n), FIRST_DATA_INDEX - 1);
 }
 

@@ -7,6 +7,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { STAGING_DIR, MAKE_STAGING_DIR } from '../plan/commands.ts';
 import { command } from '../plan/shell.ts';
 import type { PlanStep, RestorePlan } from '../plan/types.ts';
+import type { Reconstruction } from './reconstruction.ts';
 
 /** The file in the plan's working directory to which the member's data is saved. */
 export const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
@@ -34,6 +35,7 @@ export interface Survivor {
   readonly etcdOrigin: string | undefined;
   /** How many raft log entries a restore omits for lack of a binary. A running member may still write more. */
   readonly lostEntries: number;
+  readonly reconstruction?: Reconstruction | undefined;
   /** How many raft log entries are not in the database, and what is damaged or missing in the log. */
   readonly log?: { readonly unapplied: number; readonly warnings: readonly string[] };
 }
@@ -43,7 +45,7 @@ export interface PlannedSurvivor extends Survivor {
   readonly walDir: string | undefined;
   /** The etcd binary that applies the log, if the user specified one. */
   readonly etcd: string | undefined;
-  /** `--onto` and the flags that it needs. Empty unless the database is damaged. */
+  /** `--onto` or `--salvage`, and the flags that they need. Empty unless the database is damaged. */
   readonly onto: readonly string[];
   /** The `etcd-warden backup` command with all the flags that it needs. */
   readonly backup: string;

@@ -6,6 +6,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openFile } from '../../archive/file-access.ts';
 import { ENTRY, type Flaw, HARD_STATE, METADATA, numbersIn, readLogFile, SNAPSHOT } from '../../local-data/wal.ts';
+import { readAhead } from '../database/rewrite.ts';
 
 export interface EntryLocation {
   readonly term: number;
@@ -28,6 +29,8 @@ export interface RaftLog {
   readonly commit: number;
   /** The newest snapshot that the member received or wrote. The member's database has at least this index. */
   readonly snapshot: LogPoint;
+  /** A restore wrote the start of the log, so the data before its first entry is only in the database. */
+  readonly isRestored: boolean;
   /** The index of the first element of `entries`. */
   readonly first: number;
   readonly entries: readonly EntryLocation[];
@@ -78,6 +81,26 @@ export async function readRaftLog(directory: string, applied: number, signal: Ab
     : { ...result, flaw: log.flaw };
 }
 
+/** Yields the entries from index `from` to `to`, as far as the log has them. The bytes are valid until the next entry. */
+export async function* readEntries(
+  { first, entries }: RaftLog,
+  { from = first, to = Infinity }: { readonly from?: number; readonly to?: number },
+  signal: AbortSignal,
+): AsyncGenerator<{ readonly index: number; readonly bytes: Buffer }> {
+  const locationAt = (index: number): EntryLocation | undefined => (index <= to ? entries[index - first] : undefined);
+  for (let index = Math.max(from, first); locationAt(index) !== undefined;) {
+    const { path } = locationAt(index)!;
+    const file = await openFile(path);
+    try {
+      const ahead = readAhead(file);
+      for (let entry = locationAt(index); entry?.path === path; entry = locationAt((index += 1)))
+        yield { index, bytes: await ahead.read(entry.at, entry.bytes, signal) };
+    } finally {
+      await file.close();
+    }
+  }
+}
+
 interface LogFile {
   readonly name: string;
   readonly sequence: number;
@@ -101,6 +124,7 @@ class RaftLogBuilder {
   #first: number;
   #ids: Pick<RaftLog, 'clusterId' | 'memberId'> | undefined;
   #commit = 0;
+  #isRestored = false;
   #snapshot: LogPoint = { index: 0, term: 0 };
   #last: LogPoint = { index: 0, term: 0 };
   #termBefore: number | undefined;
@@ -128,6 +152,7 @@ class RaftLogBuilder {
         last: this.#last,
         commit: this.#commit,
         snapshot: this.#snapshot,
+        isRestored: this.#isRestored,
         first: this.#first,
         entries: this.#entries,
         termBefore: this.#termBefore,
@@ -136,6 +161,8 @@ class RaftLogBuilder {
   }
 
   #takeSnapshot(point: LogPoint): void {
+    // A running cluster has elected a leader, so its snapshots have a higher term.
+    if (point.term === 1) this.#isRestored = true;
     if (point.index === this.#applied) this.#termBefore = point.term;
     if (point.index > this.#snapshot.index) this.#snapshot = point;
     // The leader sent this snapshot because the member was too far behind. The log continues after it.

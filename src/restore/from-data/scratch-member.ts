@@ -15,20 +15,18 @@ import { constants } from 'node:fs';
 import { copyFile, mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { openFile, type OpenFile } from '../../archive/file-access.ts';
+import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { editBuckets } from '../../boltdb/write/edit.ts';
 import { bigEndian, readBucketEntries, membershipEdits, type SmallBucket } from '../database/cluster.ts';
 import { openDatabaseFile } from '../database/file.ts';
-import { readAhead } from '../database/rewrite.ts';
 import { bytesField, numberField } from '../directory/encoding.ts';
 import { encodeSnap, type LogPosition, snapFileName } from '../directory/snap.ts';
 import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../local-data/wal.ts';
 import { encodeConfState, recordEncoder, WAL_FILE_NAME } from '../directory/wal.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { dataEntry, emptyEntry } from './entry.ts';
-import type { EntryLocation, RaftLog } from './raft-log.ts';
+import { type RaftLog, readEntries } from './raft-log.ts';
 
 /** The socket names are relative to the working directory of etcd. */
 export const PEER_SOCKET = 'unix://peer:1';
@@ -95,11 +93,11 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
   }
 }
 
-/** A restore replaces the membership anyway, but operators and plans refer to the original members. */
-export async function restoreMemberBuckets(path: string, members: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
+/** Replaces small buckets of a database in the scratch directory. */
+export async function replaceBuckets(path: string, buckets: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
   const file = await openDatabaseFile(path);
   try {
-    const { bytes } = await editBuckets(file.access(file.size), members, file, signal);
+    const { bytes } = await editBuckets(file.access(file.size), buckets, file, signal);
     // A file may be longer than its database, as it is when etcd writes it.
     if (bytes > file.size) await file.truncate(bytes);
     await file.finish();
@@ -139,14 +137,13 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
     frames.push(frame);
     bytes += frame.length;
   };
-  const entries = new EntryReader();
   try {
     append(CRC);
     append(METADATA, Buffer.concat([numberField(1, SCRATCH_CLUSTER.members[0]!.id), numberField(2, SCRATCH_CLUSTER.clusterId)]));
     append(SNAPSHOT, Buffer.concat([numberField(1, 0), numberField(2, 0)]));
     append(SNAPSHOT, Buffer.concat([numberField(1, index), numberField(2, term), ...confState]));
-    for (const location of log.entries) {
-      append(ENTRY, dataEntry(await entries.read(location, signal)));
+    for await (const entry of readEntries(log, {}, signal)) {
+      append(ENTRY, dataEntry(entry.bytes));
       if (bytes >= WRITE_BYTES) await flush();
     }
     for (let more = 1; more <= EMPTY_ENTRIES; more += 1) append(ENTRY, emptyEntry(last.term, last.index + more));
@@ -155,30 +152,6 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
   } catch (error) {
     throw await diskError(error, 'write', path, 0);
   } finally {
-    await entries.close();
     await handle.close();
-  }
-}
-
-/** Keeps one file open at a time, because the entries are consecutive and span few files. */
-class EntryReader {
-  #path: string | undefined;
-  #file: OpenFile | undefined;
-  #ahead: RandomAccess | undefined;
-
-  async read({ path, at, bytes }: EntryLocation, signal: AbortSignal): Promise<Buffer> {
-    if (path !== this.#path) {
-      await this.close();
-      this.#file = await openFile(path);
-      this.#ahead = readAhead(this.#file);
-      this.#path = path;
-    }
-    // The reader reuses its buffer.
-    return Buffer.from(await this.#ahead!.read(at, bytes, signal));
-  }
-
-  async close(): Promise<void> {
-    await this.#file?.close();
-    this.#file = undefined;
   }
 }

@@ -114,7 +114,6 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     const database = openSync(join(dataDir, 'member/snap/db'), 'r+');
     for (let page = 4; page < 20; page += 1) writeSync(database, Buffer.alloc(4_096, 'x'), 0, undefined, page * 4_096);
     closeSync(database);
-    expect((await restore(dataDir)).answer).toMatchObject({ code: 13, stdout: expect.stringContaining('--onto') as string });
     const exportArgs = [
       'export',
       dataDir,
@@ -124,7 +123,6 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
       '--state-dir',
       join(directory, 'state'),
     ];
-    expect(await runInProcess(exportArgs)).toMatchObject({ code: 13, stderr: expect.stringContaining('--onto') as string });
     expect(await runInProcess([...exportArgs, '--onto', 'latest', '--from', store])).toMatchObject({ code: 0 });
     expect(await runInProcess([...exportArgs, '--force', '--onto', 'latest', '--from', store, '--etcd', '/bin/true'])).toMatchObject({
       code: 14,

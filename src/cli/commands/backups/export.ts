@@ -5,7 +5,7 @@ import { findBackup } from '../../../catalog/find.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
-import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP } from '../../flags.ts';
+import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
 import { revisionOption, textOption } from '../../options.ts';
 import { nullable } from '../../output/json.ts';
 import { printNote } from '../../output/terminal.ts';
@@ -41,6 +41,7 @@ export const definition: CommandDefinition = {
     FROM_WAL_DIR,
     WAL_REPLAY_ETCD,
     ONTO_BACKUP,
+    SALVAGE,
   ],
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
   uses: ['stores'],
@@ -67,11 +68,15 @@ export const definition: CommandDefinition = {
       import('../../../backup/transfer/export.ts'),
     ]);
     const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
+    const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
+    if (invocation.options['salvage'] === true && !isDisk)
+      throw usageError(`--salvage needs a data directory, and ${reference} is none`, "specify the directory from etcd's --data-dir flag");
     if (isFileReference(reference)) {
       if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
-      const { isDataDir, exportDataDir } = await import('../../restore/export.ts');
-      if (await isDataDir(reference))
-        return exportDataDir(invocation, reference, (bytes, work) => save(invocation, path, { bytes, suspect: undefined }, work));
+      if (isDisk)
+        return (await import('../../restore/export.ts')).exportDataDir(invocation, reference, (bytes, work, assurance) =>
+          save(invocation, path, { bytes, suspect: undefined, assurance }, work),
+        );
       const identities = await loadIdentities(settingsForFile(loaded));
       return save(invocation, path, { bytes: 0, suspect: undefined }, (sink) => exportFile(reference, sink, identities, context));
     }
@@ -105,6 +110,8 @@ export const definition: CommandDefinition = {
 interface SnapshotToSave {
   readonly bytes: number;
   readonly suspect: string | undefined;
+  /** How far the data can be trusted, if no hash verifies it. */
+  readonly assurance?: string | undefined;
   /** The signed manifest, which is saved next to the snapshot and contains the snapshot's SHA-256. */
   readonly signed?: Buffer | undefined;
 }
@@ -112,7 +119,7 @@ interface SnapshotToSave {
 async function save(
   { output, options }: Invocation,
   path: string,
-  { bytes: expectedBytes, suspect, signed }: SnapshotToSave,
+  { bytes: expectedBytes, suspect, signed, assurance = 'verified' }: SnapshotToSave,
   work: (sink: ExportSink) => Promise<ExportResult>,
 ): Promise<CommandResult> {
   if (path === STDOUT) {
@@ -150,7 +157,7 @@ async function save(
     return {
       json: nullable({ ...exported, store, file: path, suspect, manifest: manifestPath }),
       text: [
-        `saved ${source}${store === undefined ? '' : ` from ${store}`} to ${path}: ${formatBytes(bytes)}, verified`,
+        `saved ${source}${store === undefined ? '' : ` from ${store}`} to ${path}: ${formatBytes(bytes)}, ${assurance}`,
         `SHA-256 ${sha256}`,
         manifestPath !== undefined && `the signature is in ${manifestPath}`,
       ],

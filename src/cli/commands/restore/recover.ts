@@ -1,4 +1,4 @@
-import { ACCEPT_UNSIGNED, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, YES } from '../../flags.ts';
+import { ACCEPT_UNSIGNED, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, YES } from '../../flags.ts';
 import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
@@ -37,6 +37,7 @@ export const definition: CommandDefinition = {
     ['--from-data-dir <path>', "use a member's data directory: this host's, or a copy from another"],
     FROM_WAL_DIR,
     ONTO_BACKUP,
+    SALVAGE,
     ['--etcd <path>', "etcd binary that applies a member's raft log (default: the one on the PATH, in the unit, or in the pod's image)"],
     ['--survivor <output>', 'the value that `recover --join` printed on a host whose data may be newer', 'repeatable'],
     ['--member <name>', 'the member to work on, if this host has several'],

@@ -1,5 +1,5 @@
 import { usageError } from '../../../errors.ts';
-import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP } from '../../flags.ts';
+import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
 import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
@@ -54,6 +54,7 @@ export const definition: CommandDefinition = {
     FROM_WAL_DIR,
     WAL_REPLAY_ETCD,
     ONTO_BACKUP,
+    SALVAGE,
     [
       '--survivor <output>',
       'with --latest --plan: the output of `restore --from-data-dir DIR --preview` on another host, whose disk may have newer data',

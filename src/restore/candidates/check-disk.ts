@@ -1,0 +1,33 @@
+/** Reads all of a disk on this host, and reconstructs its data if the database is damaged. The disk is only read. */
+import type { JobContext } from '../../context.ts';
+import { WardenError } from '../../errors.ts';
+import { provesDamage } from '../../verify/verify.ts';
+import type { LogApplier } from '../from-data/data-dir-source.ts';
+import { reconstructionText } from '../from-data/reconstruction.ts';
+import { type BackupInputs, openMember } from '../prepare.ts';
+import { factsOf } from './collect.ts';
+import type { DataSource } from './types.ts';
+
+/** Whether the first look at a disk found its database unreadable, or without a raft log that continues it. */
+export function isUnreadable({ disk, unfit, clusterId }: DataSource): boolean {
+  return disk !== undefined && unfit === true && clusterId === undefined;
+}
+
+/** @returns the facts of the reconstructed data, or the source with the reason why it is unfit */
+export async function checkDisk(source: DataSource, applier: LogApplier, inputs: BackupInputs, context: JobContext): Promise<DataSource> {
+  const { kind, place, disk } = source;
+  if (disk === undefined || (source.unfit === true && !isUnreadable(source))) return source;
+  try {
+    const opened = await openMember({ ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true }, inputs, context);
+    await opened.close();
+    const { reconstruction, directory } = opened;
+    if (reconstruction === undefined) return source;
+    const facts = factsOf(directory);
+    const doubt = `its database is damaged, and its data is ${reconstructionText(reconstruction)}`;
+    return { kind, place, disk, ...facts, doubts: [doubt, ...facts.doubts], reconstructed: true };
+  } catch (error) {
+    if (!(error instanceof WardenError) || !(provesDamage(error.code) || ['refused', 'disk-failed'].includes(error.code))) throw error;
+    if (!provesDamage(error.code) && source.unfit === true) return source;
+    return { ...source, doubts: [`${error.message}${error.hint === undefined ? '' : ` (${error.hint})`}`], unfit: true };
+  }
+}

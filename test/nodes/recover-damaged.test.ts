@@ -1,0 +1,48 @@
+// @programs debian-root etcd-3.6 ip
+/** One member with a damaged database, and no backup. Each test continues the one before. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { recover } from '../support/nodes/recovery.ts';
+import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+
+const DATABASE = '/var/lib/etcd/default/member/snap/db';
+/** The cluster works, but has no backup. */
+const WITHOUT_BACKUP = { code: 3 };
+
+let site: Site;
+let victim: Victim;
+let host: SystemdHost;
+beforeAll(async () => {
+  site = await startSite();
+  victim = await startVictim(site, ['only'], '3.6');
+  [host] = victim.hosts;
+});
+afterAll(() => site.stop());
+
+const valueOf = (number: number): string => `value-${number}-`.padEnd(1_500, 'x');
+
+/** Stops etcd, and zeroes every page that holds this text. */
+async function damage(text: string): Promise<void> {
+  const zero = `dd if=/dev/zero of=${DATABASE} bs=4096 seek=$((at / 4096)) count=1 conv=notrunc status=none`;
+  await host.sh(`systemctl stop etcd; for at in $(grep -abo ${text} ${DATABASE} | cut -d: -f1); do ${zero}; done`);
+}
+
+test('the complete raft log brings back every write', async () => {
+  for (let number = 10; number < 22; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
+  await damage('value-14-');
+  const output = await recover(host, [], { ...WITHOUT_BACKUP, transcript: 'systemd-reconstructed' });
+  expect(output).toContain('reconstructed up to revision 13 from an empty database and the raft log, not verified');
+  expect(await victim.read(host, 'key-14')).toBe(valueOf(14));
+});
+
+test('without the start of the log, only --salvage goes on, and it says what is lost', async () => {
+  for (let number = 30; number < 42; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
+  await victim.etcd.etcdctl(host, 'compact', '20', '--physical');
+  await damage('value-14-');
+  expect(await recover(host, [], { code: 13 })).toContain('--salvage');
+  const output = await recover(host, ['--salvage'], { ...WITHOUT_BACKUP, transcript: 'systemd-salvaged' });
+  expect(output).toMatch(/about \d+ keys? of unknown name may be missing/);
+  expect(output).toContain('Revisions are bumped');
+  expect([await victim.read(host, 'key-14'), await victim.read(host, 'key-41')]).toEqual(['', valueOf(41)]);
+});
