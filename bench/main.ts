@@ -5,6 +5,7 @@ import { benchCatalog } from './catalog.ts';
 import { benchOutage } from './outage.ts';
 import { benchPointInTime } from './point-in-time.ts';
 import { benchCompaction } from './compaction.ts';
+import { benchDamage } from './damage.ts';
 import { type Database, DATABASE_NAMES, prepareDatabase } from './databases.ts';
 import { benchDefrag } from './defrag.ts';
 import { benchFleet } from './fleet.ts';
@@ -53,6 +54,9 @@ const USAGE = `npm run bench -- NAME
   outage                             time of commands while two of three hosts are powered off
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
   recover [--rounds 5]               time from the question to a ready API server and to three voters on test nodes, against the manual steps
+  damage [--rounds 5] [--seed 1]     what is recovered from the files of a disk that lies
+    [--only power|leaves]              only power cuts, or only single leaves
+    [--with etcd]                      also etcd's own start, and \`bbolt surgery revert-meta-page\`
   defrag [--rounds 5] [--gib 0.6]    longest gap in writes and lease renewals while all members are defragmented, against \`etcdctl defrag --cluster\`
   compaction [--rounds 5] [--millions 1]   the slowest write while a million revisions are compacted, against \`etcdctl compact --physical\`
   sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
@@ -66,6 +70,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: 'string', default: '5' },
+    seed: { type: 'string', default: '1' },
     gib: { type: 'string' },
     sizes: { type: 'string' },
     recorded: { type: 'string', default: '10' },
@@ -97,6 +102,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   outage: () => benchOutage(),
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
   recover: () => benchRecover({ rounds: Number(values.rounds) }),
+  damage: () => benchDamage({ ...comparison, seed: Number(values.seed), only: values.only }),
   idle: () => benchIdle({ gib: gib(0.1) }),
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),
   page: () => benchPage({ gib: gib(0.5), clusters: Number(values.clusters ?? 20), backups: Number(values.backups ?? 500) }),
@@ -125,7 +131,7 @@ if (bench === undefined || positionals.length > 1) {
   console.error(USAGE);
   process.exitCode = 2;
 } else {
-  // Test nodes install their own build.
-  if (!values['skip-build'] && positionals[0] !== 'recover') await buildWarden();
+  // Test nodes install their own build, and the simulation runs the source.
+  if (!values['skip-build'] && !['recover', 'damage'].includes(positionals[0]!)) await buildWarden();
   process.exitCode = (await bench()) ? 0 : 1;
 }
