@@ -35,9 +35,10 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
     },
   ],
   [
-    /^restart etcd with these settings/,
+    /^restart etcd with these settings|^set .* and restart etcd/,
     undefined,
-    async ({ cluster, flags }, { where }) => {
+    async ({ cluster, flags }, { where, commands }) => {
+      flags.push(...Array.from(commands.join(' ').matchAll(/--set (\S+)/g), ([, setting]) => `--${setting}`));
       const member = cluster.members.find(({ name }) => where?.startsWith(`${name} `))!;
       await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: initialClusterOf(cluster) }, flags) });
     },
@@ -70,8 +71,8 @@ export type Decision = { readonly kind: 'done'; readonly duty: Duty | undefined 
 
 /** Whether the operator has to do or decide something, rather than just paste commands. */
 export function needsOperator({ decision, commands }: PrintedStep): boolean {
-  // This is also true if there are no commands.
-  return decision || commands.every((line) => SETTING.test(line));
+  // This is also true if there are no commands. `member restart` needs the real units of test/nodes.
+  return decision || commands.every((line) => SETTING.test(line) || line.startsWith('etcd-warden member restart'));
 }
 
 /** Performs the step manually, if an operator can. */
