@@ -79,6 +79,10 @@ test('member replace keeps the unit stopped across a reboot, and shows the error
   const { code, output } = await warden(c, args);
   expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(/systemd keeps restarting it: .*"soon"/) });
   await mendStart();
+  // This start fails later, after etcd has created its database.
+  await c.sh(`cp ${SETTINGS} ${SETTINGS}.good; echo ETCD_PEER_TRUSTED_CA_FILE=${ETCD_PKI}/member.crt >>${SETTINGS}`);
+  expect(await warden(c, args)).toMatchObject({ code: 1, output: expect.stringContaining('cannot fetch cluster info') });
+  await c.sh(`mv ${SETTINGS}.good ${SETTINGS}`);
   expect(await warden(c, args)).toMatchObject({ code: 0, output: expect.stringContaining('m3 was replaced') });
 });
 

@@ -30,6 +30,8 @@ import type { ReplaceState, Step } from './types.ts';
 
 /** etcd may briefly report a learner as behind while clients are writing. */
 const PROMOTION_TIMEOUT_MS = 120_000;
+/** How long a service manager may take to show that etcd has exited. */
+const EXIT_GRACE_MS = 20_000;
 
 /**
  * @returns notes for the operator
@@ -292,6 +294,7 @@ async function waitForNextStep(
   const { context, timing, runState } = run;
   const deadlineMs = performance.now() + timing.waitMs;
   let message = `waiting for ${name}`;
+  let exitDeadlineMs = Infinity;
   for (;;) {
     // A probe can fail during an election.
     const state = await run.probe(context.signal).catch(asError);
@@ -300,7 +303,12 @@ async function waitForNextStep(
     if (state instanceof Error) failure = ` (${state.message})`;
     else {
       const next = nextStep(state);
-      if (next === undefined || keyOf(next) !== keyOf(step)) return [];
+      // An etcd that fails to join leaves a database without a WAL, which looks like old data. Its error tells more.
+      const isLeftover = (next?.kind === 'stop' || next?.kind === 'move-data') && state.data?.identity?.kind !== 'known';
+      const awaitsExit = step.kind === 'start' && isLeftover && runState.findStartFailure !== undefined;
+      exitDeadlineMs = awaitsExit ? Math.min(exitDeadlineMs, performance.now() + EXIT_GRACE_MS) : Infinity;
+      const isDue = next !== undefined && keyOf(next) === keyOf(step);
+      if (awaitsExit ? performance.now() > exitDeadlineMs : !isDue) return [];
       message = messageOf(state);
       const exit = state.process.peerPort === 'open' ? undefined : await runState.findStartFailure?.(context.signal);
       if (exit !== undefined) throw exit;
