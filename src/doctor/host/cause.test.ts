@@ -140,3 +140,9 @@ describe('no start is printed', () => {
     ['for a failure that this user cannot see', { unitState: 'failed', disk: undefined, gaps: ['not root'] }],
   ])('%s', (_, part) => expect(commandsWith(part)).not.toMatch(/systemctl (?:re)?start/));
 });
+
+test('a manifest that a restore plan or an interrupted restart has moved out can be moved back', () => {
+  const movedTo = '/etcd.yaml.held-by-etcd-warden';
+  const cause = causeWith({ ...POD, hold: movedTo, pod: { movedTo, isManifestInvalid: false, down: undefined } });
+  expect(cause).toMatchObject({ code: 'etcd-held', steps: [{}, { commands: [`mv ${movedTo} /m/etcd.yaml`], decision: true }] });
+});

@@ -51,12 +51,16 @@ function forceOf({ instance }: HostFacts): Finding | undefined {
 }
 
 const held: Rule = ({ instance: { label, manifest = '' }, hold, pod }) => {
-  if (pod?.movedTo !== undefined && pod.movedTo !== hold) {
-    const back = { title: 'or, if nothing was restored, move it back', commands: [command('mv', pod.movedTo, manifest)], decision: true };
-    const message = `the manifest of etcd was moved to ${pod.movedTo}, as a restore plan does`;
-    return { code: 'etcd-held', message, steps: [manualStep('finish the restore plan'), back] };
+  if (pod?.movedTo !== undefined) {
+    const finish = manualStep('finish the restore plan, or run the interrupted etcd-warden command again, such as `member replace`');
+    const back = {
+      title: 'or, if its data was not touched, move it back',
+      commands: [command('mv', pod.movedTo, manifest)],
+      decision: true,
+    };
+    return { code: 'etcd-held', message: `the manifest of etcd was moved to ${pod.movedTo} to stop it`, steps: [finish, back] };
   }
-  if (hold === undefined || (pod !== undefined && pod.movedTo === undefined)) return undefined;
+  if (hold === undefined || pod !== undefined) return undefined;
   const again = manualStep('run the interrupted etcd-warden command again, such as `member replace`');
   return { code: 'etcd-held', message: `${hold} keeps ${label} stopped`, steps: [again] };
 };
