@@ -1,8 +1,11 @@
 /** Gathers the facts that the decision requests, until it has a plan. Changes nothing. */
+import { diagnoseHost } from '../doctor/host/diagnose.ts';
 import { hex } from '../etcd/ids.ts';
+import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
 import { listClaims } from '../succession/claims.ts';
 import { watchStoredWrites } from '../succession/stored-writes.ts';
+import type { FindingCode } from '../telemetry/findings/findings.ts';
 import { wait } from '../util/waiting.ts';
 import { type Proposal, proposeRebuild } from './assess.ts';
 import type { RecoverContext } from './context.ts';
@@ -27,8 +30,20 @@ import { observeSuccessor, withdrawnOf } from './undo.ts';
 const POLL_MS = 500;
 /** A recovery announces itself after its checks. */
 const TARGET_GRACE_MS = 20_000;
+/** These causes name no fault that a new member would meet again. */
+const NO_FAULT: ReadonlySet<FindingCode> = new Set([
+  'etcd-held',
+  'etcd-stopped',
+  'unit-disabled',
+  'force-new-cluster-set',
+  'waiting-for-peers',
+  'etcd-unresponsive',
+  'crashed',
+] as const);
 
 export interface PlanRequest {
+  /** Undefined on a new host. */
+  readonly instance: EtcdInstance | undefined;
   readonly command: Command;
   /** As it is now. */
   readonly member: LocalMember;
@@ -111,6 +126,11 @@ function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverC
     successor: () => observeSuccessor(journal!, recorded, context),
     history: () => compareHistories(findings.situation!, context),
     writes: (facts) => watchWrites(facts, request, findings, context),
+    async diagnosis() {
+      const options = { keyPrefix: context.cluster.keyPrefix, view: findings.situation?.quorum?.view };
+      const { cause } = request.instance === undefined ? {} : await diagnoseHost(request.instance, context.signal, options);
+      return { fault: cause === undefined || cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code) ? undefined : cause };
+    },
     async health() {
       const { quorum, probe } = findings.situation!;
       const own = quorum!.view.members.find((each) => probe.isSelf(each));

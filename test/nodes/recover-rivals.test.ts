@@ -108,7 +108,13 @@ test('a member that is only stopped gets the advice to start it first, and is re
   await backUp(a);
   await a.sh('systemctl stop etcd');
   await untilWritten(victim, b, 'meanwhile');
-  expect(await recover(a, STORE)).toMatch(/^note: this host's data is intact.*systemctl start etcd.*f1 was replaced/);
+  expect(await recover(a, STORE)).toMatch(/note: this host's data is intact.*systemctl start etcd.*replace f1 .*f1 was replaced/);
+});
+
+test('intact data is not rebuilt because of a wrong setting', async () => {
+  const [host] = (await startVictim(site, ['i1'], '3.6')).hosts;
+  await host.sh('echo ETCD_HEARTBEAT_INTERVAL=900 >>/etc/default/etcd; ! systemctl restart etcd');
+  expect(await recover(host, [], { code: 14 })).toMatch(/the data of i1 is intact, but .*heartbeat-interval/);
 });
 
 test('--undo does not end the quorum of the new cluster unless the missing host is declared lost', async () => {

@@ -8,7 +8,6 @@ import { listInstances } from '../../platform/instances/list.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, readNewHostMember } from '../../recover/control-plane.ts';
 import { hasStoppedHost, isUnfinished } from '../../recover/decide/progress.ts';
-import type { HostFacts } from '../../recover/decide/types.ts';
 import {
   chooseInstance,
   findConnection,
@@ -18,7 +17,7 @@ import {
   withLocalTls,
 } from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
-import { planRun } from '../../recover/plan.ts';
+import { type PlanRequest, planRun } from '../../recover/plan.ts';
 import { withHostState } from '../../recover/steps.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
@@ -137,20 +136,20 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     // Units that stopped together with etcd are no longer active.
     const member = isUnfinished(journal) && found.dependents.length === 0 ? { ...found, dependents: journal!.member.dependents } : found;
     const controlPlane = needsControlPlane ? (own === newHost ? 'new' : 'unusable') : undefined;
-    return decideAndRun({ invocation, context: recovering, member, journal }, controlPlane);
+    return decideAndRun({ invocation, context: recovering, member, journal }, { instance, controlPlane });
   };
   return options['dryRun'] === true ? run() : withHostLock(own, run);
 }
 
-async function decideAndRun(given: Omit<Call, 'findings'>, controlPlane: HostFacts['controlPlane']): Promise<CommandResult> {
+async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
   const joinHost = textOption(invocation, 'join')?.trim() ?? '';
   const mode = options['undo'] === true ? 'undo' : joinHost === '' ? 'recover' : 'join';
-  const request = mode === 'recover' ? requestOf(given, controlPlane !== undefined) : undefined;
+  const request = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
   const survivors = request?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
   const command = { mode, named: namedSourceOf(invocation), joinHost, lost: listOption(invocation, 'lost'), survivors } as const;
-  const planning = planRun({ command, member, journal, controlPlane, rebuild: request, degraded: options['degraded'] === true }, context);
+  const planning = planRun({ ...host, command, member, journal, rebuild: request, degraded: options['degraded'] === true }, context);
   const { plan, findings } = await planning.catch(async (error: unknown) => {
     throw journal !== undefined && hasStoppedHost(journal) ? await withHostState(error, journal, false) : error;
   });

@@ -108,6 +108,7 @@ function decideOn({ command, host, ...more }: Given) {
     journal: undefined,
     history: { differs: undefined },
     writes: { writing: undefined },
+    diagnosis: { fault: undefined },
     source: { clusterId: 'c1', members: [] },
     ...more,
   });
@@ -121,6 +122,7 @@ function outcomeOf(given: Given): string {
 describe('a new run', () => {
   const unread = (member: string): Read => ({ member, outcome: 'unknown', reason: 'the certificate has expired' });
   const other = { differs: { member: 'n2', reason: 'key differs' } };
+  const diagnosis = { fault: { message: 'etcd.service has an unknown flag', fix: 'remove it' } };
   const withQuorum = situation(ALL_UP, { reads: QUORUM });
   const superseded = situation(LOST_TWO, { successions: [succession()] });
 
@@ -156,6 +158,10 @@ describe('a new run', () => {
       'other-history',
       { situation: situation(LOST_TWO, { own: { ...OWN, differsFromBackup: 'x' } }) },
     ],
+    ['a wrong flag on the only member', 'data-intact', { situation: situation(['self']), diagnosis }],
+    ['a wrong flag beside a quorum', 'data-intact', { situation: withQuorum, health: 'down', diagnosis }],
+    ['a wrong flag and damaged data', 'rebuild', { situation: situation(['self'], { own: undefined }), diagnosis }],
+    ['a wrong flag and lost peers', 'rebuild', { situation: situation(LOST_TWO), diagnosis, command: { lost: ['n2,n3'] } }],
     ['a member on deleted files', 'deleted-files', { situation: situation(LOST_TWO, { runsOnDeletedFiles: true }) }],
     [
       'a store that still receives data',

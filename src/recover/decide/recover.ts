@@ -93,7 +93,11 @@ function decideRepair(facts: Facts, situation: SituationFacts): Outcome | undefi
   const isOnlyVoter = current.members.filter(({ learner }) => !learner).length === 1;
   if (isOnlyVoter && (health === 'healthy' || health === 'broken')) return undefined;
   if (history === undefined) return { action: 'gather', fact: 'history' };
-  return findOtherHistory(situation, history, host) ?? { action: 'repair', startMaySuffice: health === 'down' && isOnlyStopped(facts) };
+  const fault =
+    health === 'down' ? findFaultBesideData(facts, `use \`${commandOf('etcd-warden', 'member', 'replace', host.name)}\``) : undefined;
+  return (
+    findOtherHistory(situation, history, host) ?? fault ?? { action: 'repair', startMaySuffice: health === 'down' && isOnlyStopped(facts) }
+  );
 }
 
 function decideRebuild(facts: Facts, situation: SituationFacts, found: { quorum: Quorum; rivals: readonly Rival[] }): Outcome {
@@ -103,6 +107,9 @@ function decideRebuild(facts: Facts, situation: SituationFacts, found: { quorum:
   if (writes === undefined) return { action: 'gather', fact: 'writes' };
   if (writes.writing !== undefined) return writingRefusal(writes.writing);
   if (source === undefined) return { action: 'gather', fact: 'source' };
+  const isChosen = command.named !== '' || command.lost.length > 0;
+  const fault = isChosen ? undefined : findFaultBesideData(facts, `add ${commandOf('--from-data-dir', facts.host.dataDir)}`);
+  if (fault !== undefined) return fault;
   const listed = supersededClusters(situation, source);
   if (listed instanceof Refusal) return listed;
   const clusters = withLostRivals(listed, found.rivals);
@@ -202,6 +209,21 @@ function supersededClusters({ clusters: [current], stored }: SituationFacts, sou
   const isListed = clusterId === own.clusterId && members.every(({ id }) => own.members.some((each) => each.id === id));
   const isFromOwn = source.clusterId !== undefined && source.clusterId !== clusterId && source.clusterId === own.clusterId;
   return isListed || isFromOwn ? [own] : [own, { clusterId, members }];
+}
+
+/** New data fixes no wrong flag, and a member that is removed for it never returns. */
+function findFaultBesideData({ host, situation, diagnosis }: Facts, toGoOn: string): Gather | Refusal | undefined {
+  if (situation?.own?.isIntact !== true || host.controlPlane !== undefined) return undefined;
+  if (diagnosis === undefined) return { action: 'gather', fact: 'diagnosis' };
+  const { fault } = diagnosis;
+  return (
+    fault &&
+    new Refusal(
+      'data-intact',
+      `the data of ${host.name} is intact, but ${fault.message}`,
+      `${fault.fix}. \`etcd-warden doctor\` shows all steps. To replace the data anyway, ${toGoOn}`,
+    )
+  );
 }
 
 /** With `--force-new-cluster`, a start would remove all other members. */

@@ -10,6 +10,7 @@ export type Rule =
   | 'other-cluster'
   | 'newer-elsewhere'
   | 'deleted-files'
+  | 'data-intact'
   | 'unrelated'
   | 'disputed'
   | 'nothing-to-undo'

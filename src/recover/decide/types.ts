@@ -180,6 +180,8 @@ export interface GatheredFacts {
   readonly history: { readonly differs: { readonly member: string; readonly reason: string } | undefined };
   /** What `member replace` finds wrong with this host's member. `replacing`: it is not listed, or its replacement has begun. */
   readonly health: 'healthy' | 'broken' | 'down' | 'replacing';
+  /** What `doctor` finds on this host, if that keeps the member down although neither its data nor its peers are gone. */
+  readonly diagnosis: { readonly fault: { readonly message: string; readonly fix: string } | undefined };
   /** A cluster that this host cannot reach, and from which a store has just received data. */
   readonly writes: { readonly writing: { readonly clusterId: string; readonly evidence: string } | undefined };
   /** The members that the chosen data lists, as they are now, and its cluster ID. */

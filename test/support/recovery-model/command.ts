@@ -71,6 +71,7 @@ function planOn(run: Run, command: Command): Planned {
       return { differs: other && { member: other.name, reason: 'its records differ' } };
     },
     health: () => (world.quorumOf(host) === undefined ? 'down' : 'healthy'),
+    diagnosis: () => ({ fault: undefined }),
     writes: () => ({ writing: undefined }),
     source(facts) {
       const isOwnUsable = data !== undefined && supersededBy(facts.situation!.successions, data.clusterId) === undefined;
