@@ -68,6 +68,7 @@ import { canReuseBackup } from './take/concurrent-backup.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { backupsOfCluster } from '../catalog/history/successions.ts';
 import { learnSuccessions, type Relatives, runningRelatives, supersededWarning } from './take/succession.ts';
+import { SideChoice } from './take/side-choice.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -220,6 +221,8 @@ interface ReceiveContext {
   readonly assignment: LineageAssignment;
   readonly recorded: Promise<LastRecorded | undefined>;
   readonly check: HistoryCheck;
+  /** Set if the members have diverged. */
+  readonly sides: SideChoice | undefined;
   readonly proof: BackupProof;
   readonly context: JobContext;
 }
@@ -324,7 +327,9 @@ class BackupRun {
     const { recipients } = cluster.encryption;
     const id = newId(this.#startedAt, randomBytes);
     const key = dataKey(cluster.name, id, recipients.length > 0 ? 'age' : 'none');
-    const candidates = chooseMembers(view, cluster.member);
+    const ranked = chooseMembers(view, cluster.member);
+    const sides = view.divergence && new SideChoice(view.divergence, catalog, assignment);
+    const candidates = sides?.order(ranked) ?? ranked;
     const spaceFor = (bytes: number): number => neededBytes(bytes, assignment.parent?.manifest);
     const largest = Math.max(0, ...candidates.map(({ status }) => status.dbSize));
     await this.#checkStores(spaceFor(largest), catalog, context);
@@ -376,7 +381,7 @@ class BackupRun {
         const onFile = (path: string, content: Buffer): void => found.add(path, content);
         files = new Files(cluster, id, context, (code, message) => this.#warn(code, message), onFile);
       }
-      streamed = await this.#receive(candidates, { target, view, assignment, recorded, check, proof, context });
+      streamed = await this.#receive(candidates, { target, view, assignment, recorded, check, sides, proof, context });
       await shared;
       const { attempt } = streamed;
       await check.recordFingerprints(attempt.db, attempt.head);
@@ -390,7 +395,8 @@ class BackupRun {
         context,
       );
       await this.#warnOfLimits(id, streamed, await v2Data, catalog, signal);
-      const verdict = await proof.finish(attempt);
+      const proved = await proof.finish(attempt);
+      const verdict = sides?.conclude(proved, streamed.candidate) ?? proved;
       for (const { code, message } of verdict.warnings) this.#warn(code, message);
       const follows = earlierLineages(catalog, check.assignment.lineage);
       const taken: CheckedSnapshot = {
@@ -511,10 +517,11 @@ class BackupRun {
 
   /** @param hasFallback whether another member can be tried if this one fails */
   async #receiveFrom(candidate: Candidate, hasFallback: boolean, params: ReceiveContext): Promise<StreamedSnapshot> {
-    const { target, view, assignment, recorded, check, proof, context } = params;
+    const { target, view, assignment, recorded, check, sides, proof, context } = params;
     const { received, end } = await receiveFrom(candidate, target, context);
     try {
       const { db, head, keys } = received;
+      await sides?.requireHistory(candidate, () => check.continuesHistory(db, head));
       this.#checkRevision(head, candidate, view, assignment, await recorded);
       await check.evaluate(db, head, candidate, hasFallback);
       // The members compute their hashes while the rest of the file is scanned.
@@ -734,7 +741,7 @@ class BackupRun {
       );
     }
     const highest = observedClusterOf(view).revision;
-    if (revision < highest)
+    if (revision < highest && view.divergence === undefined)
       this.#warn('lagging-member', `the snapshot has revision ${revision}, but another member was already at revision ${highest}`);
     const behind = lagWarning({ revision, status, view, parent, recorded });
     if (behind !== undefined) this.#warn('lagging-member', behind);

@@ -3,7 +3,7 @@
  * voters is good. Earlier versions marked such backups as suspect, in the manifest or in a later check. Those objects
  * are not rewritten: the same rule is applied when they are read.
  */
-import { hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/released-texts.ts';
+import { divergedWarningOf, hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/released-texts.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {
@@ -49,7 +49,20 @@ export function evaluateDifference(
   const others = othersOf(manifest, suspect);
   if (suspect !== undefined && holders.length * 2 <= Math.max(voters, holders.length + others.length)) return { suspect };
   const wrong = disagreement?.wrong ?? others.map((name) => ({ name }));
-  return { suspect: undefined, difference: { remark: differenceNote(others, holders), wrong } };
+  return { suspect: undefined, difference: { remark: divergedWarningOf(manifest) ?? differenceNote(others, holders), wrong } };
+}
+
+/**
+ * Members that disagree are queried by every proof, so the newest comparison is up to date. Every backup compares their
+ * revisions, even without a proof.
+ * @param backups the backups of one lineage, oldest first
+ */
+export function currentDisagreement(backups: readonly { readonly manifest: Manifest; readonly difference?: Difference | undefined }[]): Manifest['disagreement'] {
+  const last = backups.findLast(({ manifest }) => manifest.proof !== undefined || manifest.disagreement !== undefined);
+  if (last?.manifest.disagreement === undefined) return undefined;
+  if (divergedWarningOf(last.manifest) !== undefined && last !== backups.at(-1)) return undefined;
+  const wrong = last.difference?.wrong;
+  return { ...last.manifest.disagreement, ...(wrong && { wrong }) };
 }
 
 /** Returns the members that have the snapshot's data. These include the source member, unless a load balancer chose the source. */

@@ -1,5 +1,7 @@
 import type { Backup, Catalog } from './types.ts';
 import { contestedIdsOf } from './history/successions.ts';
+import { currentGeneration } from './history/generations.ts';
+import { currentDisagreement } from './majority.ts';
 
 /**
  * Builds the retention input for one store, without the policy and the time. Only backups with a readable manifest are
@@ -13,7 +15,7 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   });
   const held = catalog.backups.flatMap((backup) => (backup.held === undefined ? [] : [{ id: backup.id, reason: `held: ${backup.held}` }]));
   const seams = catalog.seams.filter(({ accepted }) => !accepted).map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
-  return { backups, pins: [...held, ...needed, ...recoveryPins(catalog, store)], generations: catalog.generations, seams };
+  return { backups, pins: [...held, ...needed, ...recoveryPins(catalog, store), ...divergencePins(catalog)], generations: catalog.generations, seams };
 }
 
 function recoveryPins(catalog: Catalog, store: string): { readonly id: string; readonly reason: string }[] {
@@ -33,6 +35,18 @@ function recoveryPins(catalog: Catalog, store: string): { readonly id: string; r
     ...undecided.map(({ id }) => ({ id, reason: 'a recovery is contested (see accept-cluster)' })),
     ...lastCounting.map(({ id }) => ({ id, reason: 'the last verified backup before a recovery' })),
   ];
+}
+
+/** Any backup may be the last one with the correct data, or the evidence for it. */
+function divergencePins(catalog: Catalog): { readonly id: string; readonly reason: string }[] {
+  const reason = 'members have different data, and it is unclear which is correct';
+  return isDataUnclear(catalog) ? catalog.backups.map(({ id }) => ({ id, reason })) : [];
+}
+
+export function isDataUnclear({ backups, generations }: Catalog): boolean {
+  const lineage = currentGeneration(generations)?.lineage;
+  const disagreement = currentDisagreement(backups.filter(({ manifest }) => manifest.lineage === lineage));
+  return disagreement !== undefined && disagreement.wrong === undefined;
 }
 
 /** Converts one copy to the form that src/retention uses. */

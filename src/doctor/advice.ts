@@ -9,7 +9,7 @@ import { QUOTA_FINDINGS } from '../telemetry/findings/quota.ts';
 import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
 import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
-import { dataSteps } from './advice/data.ts';
+import { dataSteps, writeSteps } from './advice/data.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
 import { suspectSteps } from './advice/recover.ts';
 import { spaceSteps } from './advice/space.ts';
@@ -42,6 +42,8 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'foreign-member': foreignMemberSteps,
   'corrupt-alarm': dataSteps,
   'members-disagree': dataSteps,
+  'members-diverged': dataSteps,
+  'writes-time-out': writeSteps,
   'no-space': spaceSteps,
   'no-spare-member': absenceSteps,
   'member-down': absenceSteps,
@@ -60,7 +62,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'],
   // The steps for an outage start or restart members.
   ['force-new-cluster-set', 'no-quorum'],
-  ['foreign-member', 'corrupt-alarm', 'members-disagree'],
+  ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
   ['no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],
   [

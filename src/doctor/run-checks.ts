@@ -5,7 +5,7 @@ import type { JobContext } from '../context.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { asError } from '../errors.ts';
 import { interruption } from '../etcd/client/call-errors.ts';
-import { probeCluster } from '../etcd/cluster/probe.ts';
+import { probeHealth } from '../etcd/cluster/write-probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { statusesOf } from '../etcd/cluster/cluster-view.ts';
 import { reportMaintenance, type MaintenanceReport } from '../maintenance/status.ts';
@@ -76,7 +76,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   });
   try {
     progress({ step: 'look', message: `probing the members of ${cluster.name}` });
-    const view = await probeCluster(access, { signal, logger, reads: true }).catch(asError);
+    const view = await probeHealth(access, { signal, logger, reads: true }).catch(asError);
     signal.throwIfAborted();
     if (view instanceof Error) {
       const checkContext = checkContextOf(emptyView(cluster.name), new Map());

@@ -117,7 +117,21 @@ export interface Member extends ListedMember {
    * metrics of its peers. `unknown`: its error may be due to the network between this host and the member.
    */
   readonly presence?: 'connected' | 'disconnected' | 'unknown' | undefined;
+  /** Set by `probeWrites` if reads work and writes time out. `dropped`: the entries are committed, but have no effect. */
+  readonly writeFailure?: 'dropped' | 'stalled' | undefined;
 }
+
+/** Members whose revisions fit each other, and contradict those of the other sides. */
+export interface Side {
+  /** A member without a name has its hex ID as `name`. */
+  readonly members: readonly { readonly id: bigint; readonly name: string }[];
+  readonly revision: bigint;
+  readonly raftIndex: bigint;
+  readonly isMajority: boolean;
+}
+
+/** At least two sides: the majority first, then by descending revision. */
+export type Divergence = readonly Side[];
 
 /**
  * An address at which a member of a different cluster responds (possibly with the same cluster ID), or a member that is
@@ -155,6 +169,8 @@ export interface ClusterView {
   readonly silent: readonly { readonly endpoint: string; readonly error: MemberError }[];
   /** Set if the member list was requested from an `etcd grpc-proxy`. `namespaced`: it adds a prefix to every key. */
   readonly proxy?: { readonly endpoint: string; readonly namespaced: boolean } | undefined;
+  /** Set if members have different revisions for the same raft entries. */
+  readonly divergence?: Divergence | undefined;
   /** Additional notes for the operator, for example about addresses that were skipped. */
   readonly notes: readonly string[];
 }

@@ -29,6 +29,13 @@ export function hasLoadBalancerWarning({ warnings }: Pick<Manifest, 'warnings'>)
   return warnings.some(({ code, message }) => code === 'second-rate-member' && message.includes(LOAD_BALANCER));
 }
 
+/** The code of the warning in a backup whose `disagreement` comes from the revisions of the members, not from hashes. */
+export const DIVERGED_WARNING = 'members-diverged';
+
+export function divergedWarningOf({ warnings }: Pick<Manifest, 'warnings'>): string | undefined {
+  return warnings.find(({ code }) => code === DIVERGED_WARNING)?.message;
+}
+
 /** No longer written. It is followed by `m1 has other data than m2 at revisions 5 and 7; this file agrees with m2`. */
 const DISAGREEMENT = 'members disagree, so one of them is corrupt: ';
 

@@ -84,11 +84,11 @@ export interface Manifest {
   readonly proof?: Proof;
   /** Why there is no proof. */
   readonly unproved?: { readonly code: string; readonly reason: string };
-  /** Members that differed from the file in two comparisons, while another member matched it. */
+  /** Members that differed from the file in two comparisons, while another member matched it, or that have diverged. */
   readonly disagreement?: {
     readonly members: readonly string[];
     readonly reason: string;
-    /** Members whose data differs from the majority's. Absent if there was no majority, and in old manifests. */
+    /** Members with wrong data. Absent if that was unclear, and in old manifests. */
     readonly wrong?: readonly { readonly id?: string; readonly name: string }[];
   };
   /** Used for comparison with the next backup. Absent in imported backups and in old manifests. */

@@ -20,6 +20,7 @@ import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { readShortage } from './reserve.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import { isDataUnclear } from '../../catalog/retention-view.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -122,6 +123,7 @@ async function pruneChanges(
   { dryRun, now }: { readonly dryRun: boolean; readonly now: Date },
   context: JobContext,
 ): Promise<ChangesLine[]> {
+  if (isDataUnclear(catalog)) return [];
   const names = stores.map(({ name }) => name);
   const { signal, logger, progress } = context;
   const found = obsoleteSegments(catalog, names, changes, now.getTime());

@@ -69,6 +69,12 @@ export class HistoryCheck {
     }
   }
 
+  /** Whether records of the last backups are in the snapshot, and none differs. */
+  async continuesHistory(db: Bolt, head: Head): Promise<boolean> {
+    const records = await db.bucket('key', this.#options.signal);
+    return records !== undefined && (await this.#compare(records, head))?.kind === 'same';
+  }
+
   /** Fingerprints some records of the accepted snapshot for the next backup. The members can compute their hashes in the meantime. */
   async recordFingerprints(db: Bolt, head: Head): Promise<void> {
     const { identityRevision, signal } = this.#options;

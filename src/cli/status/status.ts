@@ -15,6 +15,7 @@ import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { probeWrites } from '../../etcd/cluster/write-probe.ts';
 import { QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
 import { readStartAdvice } from '../../init/installed-service.ts';
 import { quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
@@ -43,6 +44,7 @@ import { withSuccessions } from '../../catalog/assemble.ts';
 import { deferToSuccession, evaluateSuccession } from '../../doctor/members/succession.ts';
 import { assessStored } from '../../succession/with-catalog.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { sicknessOf } from '../../doctor/members/sickness.ts';
 
 /** If the members or the stores cannot be read, the result still contains the other parts. */
 export async function status(invocation: Invocation): Promise<CommandResult> {
@@ -59,7 +61,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   listedBackups?.catch(() => undefined);
   const isScheduled = hasSchedule(loaded, cluster);
   const [view, host, maintenance, listed, work] = await Promise.all([
-    probing.catch(asError),
+    probing.then((probed) => probeWrites(accessOf(cluster), probed, context.signal)).catch(asError),
     probing.catch(() => undefined).then((probed) => examineHost(cluster, probed, () => listedBackups, context.signal)),
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog: listedBackups })).catch(asError),
     listing?.catch(asError),
@@ -92,7 +94,9 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const name = backups?.cluster ?? cluster.name;
   const firstSinceMs = protection?.backups === 0 && work !== undefined ? firstBackupSince(work, nowMs) : undefined;
   const hidden = listed instanceof Error ? [] : (listed?.hidden ?? []);
+  const sick = view instanceof Error ? [] : sicknessOf(view);
   const faults = [
+    ...sick.map(({ code, measured }) => ({ codes: [code], otherwise: measured })),
     ...host.causes.map(({ code, measured }) => ({ codes: [code], otherwise: measured })),
     ...(hidden.length === 0 ? [] : [{ codes: ['backups-hidden'], otherwise: 'backups were deleted' } as const]),
     ...recoveries.flatMap(({ code, measured }) => (FINDINGS[code].verdict === 'bad' ? [{ codes: [code], otherwise: measured }] : [])),
@@ -176,6 +180,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
       steps: steps.map(stepJson),
     },
     text: [
+      sick.map(({ code, measured }) => `${FINDINGS[code].title.toUpperCase()}: ${measured}`),
       labelled(
         'cause',
         host.causes.map(({ measured }) => measured),
@@ -195,7 +200,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
             nowMs,
             foreign,
             firstSinceMs,
-            isLimited: limits.some(({ code }) => code !== 'backup-unproved' && code !== 'backups-dropped'),
+            isLimited: sick.length > 0 || limits.some(({ code }) => code !== 'backup-unproved' && code !== 'backups-dropped'),
           }),
       labelled('note', keyNotes),
       labelled(

@@ -4,7 +4,7 @@ import { asError } from '../../errors.ts';
 import { isCutOff } from '../../etcd/error-causes.ts';
 import { isUnknown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
+import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
 import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
@@ -15,16 +15,17 @@ import type { Samples } from '../../maintenance/types.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
 import type { ClusterContext } from './context.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
+import { lastingDivergence } from '../../etcd/cluster/divergence.ts';
 
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal) => Promise<ClusterView>;
 
 /** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
 export const observeWithClient: Observe = async (cluster, signal) => {
-  const [{ probeCluster }, { accessOf }] = await Promise.all([
-    import('../../etcd/cluster/probe.ts'),
+  const [{ probeHealth }, { accessOf }] = await Promise.all([
+    import('../../etcd/cluster/write-probe.ts'),
     import('../../etcd/client/access.ts'),
   ]);
-  return probeCluster(accessOf(cluster), { signal });
+  return probeHealth(accessOf(cluster), { signal });
 };
 
 /** What a probe indicates about the need for maintenance. */
@@ -92,6 +93,7 @@ export class Observer {
   #sampledMs = -Infinity;
   #samplesFailed = false;
   #isCutOff = false;
+  #divergence: Divergence | undefined;
 
   constructor(config: ClusterConfig, context: ObserverContext) {
     this.#context = context;
@@ -138,8 +140,10 @@ export class Observer {
   async #probeOnce(): Promise<void> {
     const { clock, metrics, onSignals, onView, stopping } = this.#context;
     const config = this.#config;
-    const view = await this.#observe();
+    const probed = await this.#observe();
     if (stopping.aborted) return;
+    if (probed !== undefined) this.#divergence = lastingDivergence(this.#divergence, probed);
+    const view = probed && this.#divergence ? { ...probed, divergence: this.#divergence } : probed;
     const probedMs = clock.monotonicMs();
     const isQuorumLost = view === undefined || knownQuorum(view) === false;
     this.#noQuorumSinceMs = isQuorumLost ? (this.#noQuorumSinceMs ?? probedMs) : undefined;

@@ -19,6 +19,7 @@ import { evaluateRecording } from '../cluster/recorder-supervisor.ts';
 import type { Observation } from '../cluster/observer.ts';
 import { deferToSuccession } from '../../doctor/members/succession.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
+import { SICKNESS_CODES, sicknessOf } from '../../doctor/members/sickness.ts';
 
 /** Only a doctor run can find these backup problems. */
 const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
@@ -32,6 +33,7 @@ const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
   ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
   ...Object.keys(DAEMON_FINDINGS),
   ...Object.keys(RECOVERY_FINDINGS),
+  ...SICKNESS_CODES,
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
 
@@ -91,12 +93,13 @@ function immediateMemberFindings(view: Observation['view']): Finding[] {
   return conditionsOf(view).flatMap(({ finding }) => (IMMEDIATE_CODES.has(finding.code) ? [finding] : []));
 }
 
-/** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
+/** Returns backup problems, active alarms and sick members. /readyz reports those marked `unready`. */
 export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
   const backupFindings = status.backupsOff === true ? [] : evaluateBackups(status, nowMs);
   const findings = [
     ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
     ...alarmFindings(status.maintenance),
+    ...(status.observation === undefined ? [] : sicknessOf(status.observation.view)),
   ];
   return deferToCauses(deferred(findings, status), causesOf(status));
 }

@@ -77,10 +77,11 @@ export async function collectDataFacts(
       backups === undefined ? [] : (await readStoredChanges(backups.stores, backups.catalog.cluster, context.signal)).segments;
     return collectRecoveryFacts({ cluster, view, context }, findings, { catalog: backups?.catalog, segments });
   }
-  const differ = findings.some(({ code }) => code === 'corrupt-alarm' || code === 'members-disagree');
+  const differ = findings.some(({ code }) => ['corrupt-alarm', 'members-disagree', 'members-diverged'].includes(code));
   if (!differ || by === 'schedule' || !view.quorum) return {};
   const found = await stored.read().catch(() => undefined);
   const recorded = found && proofHistory(found.catalog, currentGeneration(found.catalog.generations)?.lineage).disagreement;
-  if (evaluateMemberData({ view, recorded }).kind !== 'unknown') return { recorded };
+  // Diverged members have no common revision at which their hashes could be compared.
+  if (view.divergence !== undefined || evaluateMemberData({ view, recorded }).kind !== 'unknown') return { recorded };
   return { recorded, hashes: await compareHashes(view, { access, context }) };
 }

@@ -6,6 +6,7 @@ import { clocks, lags, quotas, versions } from './differences.ts';
 import { nearLimits } from './next-restart.ts';
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import type { Condition, MembersObservation } from './types.ts';
+import { sickness } from './sickness.ts';
 
 /**
  * For `status` and other callers that have only a view.
@@ -22,7 +23,7 @@ export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObserv
     samples: new Map(),
     ...part,
   };
-  const urgent = [...corruption(observation), ...strayConditions(observation), ...absences(observation)];
+  const urgent = [...corruption(observation), ...sickness(observation), ...strayConditions(observation), ...absences(observation)];
   // Without quorum, the membership cannot be changed and no member keeps up.
   return view.quorum
     ? [

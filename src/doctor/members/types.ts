@@ -7,7 +7,7 @@ import type { Finding } from '../types.ts';
 export interface MembersObservation {
   readonly view: ClusterView;
   /** Metrics samples by hex member ID. Members without a sample are omitted. */
-  readonly samples: ReadonlyMap<string, Pick<MetricsSample, 'quotaBytes' | 'clockAheadMs' | 'openFiles' | 'maxFiles'>>;
+  readonly samples: ReadonlyMap<string, Pick<MetricsSample, 'quotaBytes' | 'clockAheadMs' | 'openFiles' | 'maxFiles' | 'failedWrites'>>;
 }
 
 export interface Condition {

@@ -20,8 +20,12 @@ import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clust
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { detectDivergence } from './divergence.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
+/** The member has just responded, so a slow response means that it is busy. */
+const SAMPLE_TIMEOUT_MS = 1_000;
 const LEARNER_LIST_TIMEOUT_MS = 15_000;
 /** Backups through a proxy work without the list, so they do not wait long for it. */
 const PROXY_LIST_TIMEOUT_MS = 4_000;
@@ -144,13 +148,19 @@ class ClusterProbe {
     this.#checkSignal();
 
     const members = build();
+    const voterCount = list.filter(({ learner }) => !learner).length;
+    const resample = (url: string): Promise<MemberStatus | undefined> =>
+      withTimeout(SAMPLE_TIMEOUT_MS, signal, (inner) => this.#client(url).status(inner)).catch(() => undefined);
+    // Without quorum, each status would first wait for an authentication.
+    const divergence = this.#quorumOf(members) ? await detectDivergence({ members, voters: voterCount }, resample, signal) : undefined;
+    this.#checkSignal();
     const alarms = [...found.values()].flatMap((status) => status.alarms);
     return {
       cluster: this.#access.name,
       clusterId,
       members,
       quorum: this.#quorumOf(members),
-      voters: list.filter(({ learner }) => !learner).length,
+      voters: voterCount,
       leader: leaderOf(members),
       listed,
       alarms: [...new Map(alarms.map((alarm) => [`${alarm.type} ${alarm.memberId}`, alarm])).values()],
@@ -160,6 +170,7 @@ class ClusterProbe {
         return response instanceof Error && !this.#owners.has(url) ? [{ endpoint: url, error: memberErrorOf(response) }] : [];
       }),
       ...(this.#proxy && { proxy: this.#proxy }),
+      ...(divergence && { divergence }),
       notes: [...new Set(this.#notes)],
     };
   }

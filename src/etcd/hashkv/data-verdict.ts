@@ -1,15 +1,16 @@
 /**
- * Determines which members have wrong data, assuming that the majority of voters is correct. Pure. `doctor`, `status`
+ * Determines which members have wrong data, from hashes, revisions and earlier backups. Pure. `doctor`, `status`
  * and `member replace` all use this module, so that they never report different members.
  */
 import { hex } from '../ids.ts';
 import { type HashComparison, outvoted } from './hash-comparison.ts';
 import { type RecordedDifference, unrepaired } from './recorded-difference.ts';
-import type { ClusterView, Member } from '../types.ts';
+import type { ClusterView, Divergence, Member } from '../types.ts';
 import { labelOf } from '../cluster/cluster-view.ts';
+import { divergenceText, leadingMajority, sideOf } from '../cluster/divergence.ts';
 
 export interface DataEvidence {
-  readonly view: Pick<ClusterView, 'members' | 'alarms' | 'listed'>;
+  readonly view: Pick<ClusterView, 'members' | 'alarms' | 'listed' | 'divergence'>;
   /** Undefined if the members were not compared in this run. */
   readonly hashes?: HashComparison | undefined;
   readonly recorded?: RecordedDifference | undefined;
@@ -29,6 +30,7 @@ export interface DataVerdict {
 
 export function evaluateMemberData({ view, hashes, ...known }: DataEvidence): DataVerdict {
   const recorded = unrepaired(known.recorded, view);
+  if (view.divergence !== undefined) return evaluateDivergence(view.divergence, view, recorded);
   const alarm = alarmText(view);
   const evidence = [...(hashes?.parts?.evidence ?? []), hashes?.message, recorded?.reason, alarm].filter((one) => one !== undefined);
   const verdict = (kind: DataVerdict['kind'], wrong: readonly Member[] = []): DataVerdict => ({ kind, wrong, evidence });
@@ -49,6 +51,17 @@ export function evaluateMemberData({ view, hashes, ...known }: DataEvidence): Da
     'named',
     view.members.filter(({ id }) => ids.includes(hex(id))),
   );
+}
+
+/** A backup has compared the sides with the backed-up history, so its verdict counts more than the majority. */
+function evaluateDivergence(sides: Divergence, view: DataEvidence['view'], recorded: RecordedDifference | undefined): DataVerdict {
+  const isAccused = ({ id }: { readonly id: bigint }): boolean => recorded?.wrong?.some((member) => member.id === hex(id)) === true;
+  const remaining = sides.filter(({ members }) => !members.every(isAccused));
+  const right = remaining.length === 1 ? remaining[0] : leadingMajority(sides);
+  const evidence = [divergenceText(sides)];
+  const isUndecided = recorded !== undefined && recorded.wrong === undefined;
+  if (right === undefined || isUndecided || right.members.some(isAccused)) return { kind: 'unknown', wrong: [], evidence };
+  return { kind: 'named', wrong: view.members.filter(({ id }) => ![right, undefined].includes(sideOf(sides, id))), evidence };
 }
 
 function alarmText({ alarms, members }: DataEvidence['view']): string | undefined {

@@ -18,6 +18,7 @@ import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from 
 import type { Observation } from '../types.ts';
 import { probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
+import { divergenceText, namesIn } from '../../etcd/cluster/divergence.ts';
 
 export interface ObserverOptions {
   readonly cluster: ClusterConfig;
@@ -98,7 +99,7 @@ export function openObserver(options: ObserverOptions): Observer {
       compactRevision: compactRevision ?? newest(observed.map((one) => one.compactRevision)),
       kubernetes,
       marks: options.marks(clusterId),
-      disagreement: recorded === 'unknown' ? recorded : unrepaired(recorded, view),
+      disagreement: disagreementOf(view, recorded),
       window: { configured: window !== undefined, open, nextMs },
       lock: options.lock(),
       past,
@@ -107,6 +108,12 @@ export function openObserver(options: ObserverOptions): Observer {
   }
 
   return { probe, close: () => closed.abort() };
+}
+
+function disagreementOf(view: ClusterView, recorded: RecordedDifference | 'unknown' | undefined): ClusterState['disagreement'] {
+  const { divergence } = view;
+  if (divergence !== undefined) return { members: namesIn(...divergence), reason: divergenceText(divergence) };
+  return recorded === 'unknown' ? recorded : unrepaired(recorded, view);
 }
 
 function withShortTimeouts(access: ClusterAccess): ClusterAccess {

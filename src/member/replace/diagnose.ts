@@ -9,6 +9,7 @@ import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { StartConfig } from './local/start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 import { isUnknown } from '../../etcd/cluster/presence.ts';
+import { divergenceText } from '../../etcd/cluster/divergence.ts';
 
 /** Maps a fault in the etcd log to a symptom. Where the message names no cause, `quotes` appends the logged text. */
 const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> = {
@@ -54,6 +55,8 @@ export interface EditTrial {
 /** Evidence is gathered once, before the first step. */
 export interface Evidence {
   readonly log: readonly Symptom[];
+  /** Whether the member commits raft entries without applying them. */
+  readonly dropsWrites?: boolean;
   /** The IDs of voters whose data differs from the majority. Undefined if no comparison was made, or there is no majority. */
   readonly differing: readonly bigint[] | undefined;
   /** Set if members differ, or etcd reports that they do, and nothing indicates which member is correct. */
@@ -75,7 +78,7 @@ export interface Evidence {
 export function symptomsOf(
   member: Member,
   { view, data }: Pick<ReplaceState, 'view' | 'data'>,
-  { log, differing }: Pick<Evidence, 'log' | 'differing'>,
+  { log, differing, dropsWrites }: Pick<Evidence, 'log' | 'differing' | 'dropsWrites'>,
 ): Symptom[] {
   const label = labelOf(member);
   const { clusterId } = view;
@@ -107,7 +110,9 @@ export function symptomsOf(
   for (const symptom of log)
     if ((symptom.code === 'corrupt' || !isRunning || stray !== undefined) && !found.some(({ code }) => code === symptom.code))
       found.push(symptom);
-  if (differing?.includes(member.id) === true) add('different-data', `the data hash of ${label} differs from that of the other members`);
+  if (dropsWrites === true || member.writeFailure === 'dropped') add('drops-writes', `${label} serves reads, but drops every write`);
+  if (differing?.includes(member.id) === true)
+    add('different-data', view.divergence ? divergenceText(view.divergence) : `the data hash of ${label} differs from that of the other members`);
   return found;
 }
 

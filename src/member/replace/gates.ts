@@ -37,7 +37,7 @@ export function replaceGates(state: ReplaceState, options: GateOptions): MemberG
     quorumGate(view),
     ...dataGates(state, subject, options.evidence),
     ...brokenGates(state, subject, options),
-    ...(target === undefined ? [] : corruptGates(view, target, options.evidence.differing)),
+    ...(target === undefined ? [] : corruptGates(view, target, options)),
     downGate(view, others, subject, options),
     ...quorumAfterGates(view, others, subject),
     ...pendingGates(view, others, isPossible, {
@@ -166,17 +166,27 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
 }
 
 /** Refuses a replacement in which the new member could copy corrupt data. */
-function corruptGates({ alarms, members }: ClusterView, target: Member, differing: readonly bigint[] | undefined): MemberGate[] {
+function corruptGates(view: ClusterView, target: Member, { evidence: { differing, uncertainty }, healthy }: GateOptions): MemberGate[] {
+  const { alarms, members, divergence } = view;
+  if (divergence !== undefined && uncertainty !== undefined && !healthy) {
+    const hint = `take a backup, which compares the members with the backed-up history. If you know that the data of ${labelOf(target)} is wrong, add --healthy`;
+    return [gate('corrupt-elsewhere', 'refused', `it is unclear which members have the correct data: ${uncertainty}`, { hint })];
+  }
   const corrupt = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
   // Hashes are more reliable than an alarm, which an operator may have raised manually.
   const wrong = differing ?? corrupt;
   const suspects = members.filter(({ id }) => id !== target.id && wrong.includes(id)).map(labelOf);
+  // Of several wrong members, one has to be replaced first. A new member gets its data from the leader.
+  const isOutvoted = wrong.length * 2 <= view.voters;
+  const isOneOfSeveral = differing?.includes(target.id) === true && isOutvoted && view.leader !== undefined && !wrong.includes(view.leader);
   return [
-    ...(suspects.length === 0
+    ...(suspects.length === 0 || isOneOfSeveral
       ? []
       : [
           gate('corrupt-elsewhere', 'refused', `the data of ${suspects.join(', ')} may be corrupt`, {
-            hint: `replace ${suspects[0]} instead: a new member could copy its data`,
+            hint: isOutvoted
+              ? `replace ${suspects[0]} instead: a new member could copy its data`
+              : 'a new member could copy that data, so restore the cluster: `etcd-warden doctor` prints the steps',
           }),
         ]),
     ...(corrupt.includes(0n)

@@ -21,6 +21,8 @@ import { type StartConfig, startConfig } from './local/start-config.ts';
 import { expectedSettingsOf, subjectOf, validRecord } from './subject.ts';
 import type { StepContext } from './step-context.ts';
 import type { ProcessState, ReplaceState } from './types.ts';
+import { probeWrites } from '../../etcd/cluster/write-probe.ts';
+import type { RecordedDifference } from '../../etcd/hashkv/recorded-difference.ts';
 
 export interface ProbeOptions {
   readonly access: ClusterAccess;
@@ -93,11 +95,18 @@ export async function probePeers(urls: readonly string[], signal: AbortSignal): 
   return portStates.length === 0 || portStates.includes('unknown') ? 'unknown' : 'refused';
 }
 
+interface EvidenceSources {
+  readonly manager: LocalService | undefined;
+  readonly dataPaths: DataPaths | undefined;
+  /** Reads what the backups found out about the members' data. */
+  readonly readRecorded: () => Promise<RecordedDifference | undefined>;
+}
+
 /** Runs only once, because the log describes the past, and HashKV blocks writes on each member. */
 export async function gatherEvidence(
   state: ReplaceState,
   access: ClusterAccess,
-  { manager, dataPaths }: { readonly manager: LocalService | undefined; readonly dataPaths: DataPaths | undefined },
+  { manager, dataPaths, readRecorded }: EvidenceSources,
   context: JobContext,
 ): Promise<Evidence> {
   const { view } = state;
@@ -112,13 +121,17 @@ export async function gatherEvidence(
   const freshStartObstacle =
     dataPaths === undefined ? undefined : await findFreshStartObstacle(dataPaths, bytes, signal, needed).catch(() => undefined);
   const isOther = managed?.dataDir !== undefined && dataPaths !== undefined && !(await isSameFile('/', managed.dataDir, dataPaths.dataDir));
-  const known = { log, managed, otherDataDir: isOther ? managed.dataDir : undefined, edit, staying, obstacles, freshStartObstacle };
+  const { old } = subjectOf(state);
+  const writeFailure = old && (await probeWrites(access, { ...view, members: [old] }, signal)).members[0]?.writeFailure;
+  const known = { log, dropsWrites: writeFailure === 'dropped', managed, otherDataDir: isOther ? managed.dataDir : undefined, edit, staying, obstacles, freshStartObstacle };
   // Wrong data has no other symptom. But HashKV blocks writes on each member, so the comparison is skipped if the
   // member is broken anyway.
-  const { old } = subjectOf(state);
-  const seemsHealthy = old !== undefined && symptomsOf(old, state, { log, differing: undefined }).length === 0;
-  if (!seemsHealthy && !view.alarms.some(({ type }) => type === 'CORRUPT')) return { ...known, differing: undefined };
-  const { kind, wrong, evidence } = evaluateMemberData({ view, hashes: await compareHashes(view, { access, context }) });
+  const seemsHealthy = old !== undefined && symptomsOf(old, state, { ...known, differing: undefined }).length === 0;
+  const hasDiverged = view.divergence !== undefined;
+  if (!seemsHealthy && !hasDiverged && !view.alarms.some(({ type }) => type === 'CORRUPT')) return { ...known, differing: undefined };
+  const { kind, wrong, evidence } = evaluateMemberData(
+    hasDiverged ? { view, recorded: await readRecorded() } : { view, hashes: await compareHashes(view, { access, context }) },
+  );
   if (kind === 'unknown') return { ...known, differing: undefined, uncertainty: evidence[0] };
   return { ...known, differing: wrong.map(({ id }) => id) };
 }

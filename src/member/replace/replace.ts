@@ -36,6 +36,7 @@ import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceTiming, StepContext } from './step-context.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 import { refuseBesideSuccessor } from '../../succession/guard.ts';
+import type { RecordedDifference } from '../../etcd/hashkv/recorded-difference.ts';
 
 export interface ReplaceRequest {
   readonly cluster: string;
@@ -130,7 +131,11 @@ export async function openReplace(
     const first = runState.record === undefined ? initialState : await probe(signal);
     refuseControlCharacters(first);
     await refuseBesideSuccessor(cluster, first.view, context);
-    const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths }, context);
+    const readRecorded = async (): Promise<RecordedDifference | undefined> => {
+      const { disagreement } = await (await import('../../maintenance/revision-times.ts')).readStoredTimes(cluster, context);
+      return disagreement === 'unknown' ? undefined : disagreement;
+    };
+    const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths, readRecorded }, context);
     const detected = await detectPlatform(
       {
         clusterIds: [hex(clusterId)],

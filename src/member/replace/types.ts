@@ -63,6 +63,7 @@ export interface Symptom {
     | 'disk-errors'
     | 'start-failed'
     | 'removed'
+    | 'drops-writes'
     | 'different-data';
   readonly message: string;
 }

@@ -19,6 +19,26 @@ export const MEMBER_FINDINGS = {
     why: 'Members have different data, so etcd rejects writes and grants no leases.',
     act: 'Replace the corrupt member. `etcd-warden doctor` identifies the member and prints the command.',
   },
+  'members-diverged': {
+    verdict: 'bad',
+    unready: true,
+    title: 'members have diverged',
+    why: 'They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.',
+    ...actWithNote(
+      'Run `etcd-warden doctor`: it names the member with the wrong data, if that is clear.',
+      'Replace no member before that, because the majority may be the side that lost its data: docs/maintenance.md.',
+    ),
+  },
+  'writes-time-out': {
+    verdict: 'bad',
+    unready: true,
+    title: 'reads work, but writes time out',
+    why: 'Clients of the member cannot write or get leases, although its health check may pass.',
+    ...actWithNote(
+      "Check the member's log and disk, and its connection to the leader.",
+      'If its WAL was deleted, replace the member. If it is the only member, take a backup and restore it: docs/troubleshooting.md.',
+    ),
+  },
   'no-spare-member': {
     verdict: 'bad',
     title: 'one more failure will cause a loss of quorum',

@@ -8,6 +8,7 @@ import { errorDetails } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import { requireKnownSchema, type Versioned } from '../../mvcc/schema.ts';
 import type { PastProof } from './policy.ts';
+import { currentDisagreement } from '../../catalog/majority.ts';
 
 export interface ProofHistory {
   /** Oldest first. */
@@ -20,12 +21,7 @@ export interface ProofHistory {
 
 export function proofHistory(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): ProofHistory {
   const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
-  // Members that disagree are queried every time, so the newest comparison is up to date.
-  const last = backups.findLast(({ manifest }) => manifest.proof !== undefined || manifest.disagreement !== undefined);
-  const found = last?.manifest.disagreement;
-  const wrong = last?.difference?.wrong;
-  const disagreement = last === undefined || found === undefined ? undefined : { ...found, ...(wrong && { wrong }) };
-  return { proofs: backups.flatMap(pastProof), sinceMs: backups[0]?.timeMs, disagreement };
+  return { proofs: backups.flatMap(pastProof), sinceMs: backups[0]?.timeMs, disagreement: currentDisagreement(backups) };
 }
 
 function pastProof({ timeMs, manifest, proof }: Backup): PastProof[] {

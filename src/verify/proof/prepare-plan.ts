@@ -8,6 +8,7 @@ import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { expectedKeys, proofHistory, type KeyEstimate } from './history.ts';
 import { planProof, type ProofPlan } from './policy.ts';
+import { namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
 
 export interface PlanContext {
   readonly cluster: ClusterConfig;
@@ -33,7 +34,10 @@ export async function prepareProofPlan({
   source,
   context,
 }: PlanContext): Promise<ProofPlan> {
-  const statuses = await refreshStatuses(access, view, context.signal);
+  // On another side, the same revision stands for different data, or does not exist.
+  const otherSides = view.divergence?.filter((side) => source !== undefined && !namesIn(side).includes(source));
+  const members = view.members.filter(({ id }) => sideOf(otherSides, id) === undefined);
+  const statuses = await refreshStatuses(access, { ...view, members }, context.signal);
   const { proofs, sinceMs, disagreement } = proofHistory(catalog, lineage);
   const inUse = Math.max(0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse));
   const nowMs = context.now().getTime();

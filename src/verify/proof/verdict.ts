@@ -29,7 +29,7 @@ export interface Verdict {
   /** A difference confirmed at two revisions: either these members are corrupt, or those that agree with the file. */
   readonly disagreement?: NonNullable<Manifest['disagreement']>;
   /** Set if a majority of the voters, and at least two, have the same data as the file. */
-  readonly matchesMajority?: true;
+  readonly matchesMajority?: true | undefined;
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
 }
 

@@ -1,0 +1,79 @@
+/**
+ * Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
+ * otherwise the majority. The majority alone is not enough, because it may be the side that lost its data.
+ */
+import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
+import { WardenError } from '../../errors.ts';
+import { divergenceText, leadingMajority, namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { Candidate, Divergence, Side } from '../../etcd/types.ts';
+import { DIVERGED_WARNING } from '../../format/released-texts.ts';
+import type { Verdict } from '../../verify/proof/verdict.ts';
+import type { LineageAssignment } from './generation.ts';
+
+export class SideChoice {
+  readonly #sides: Divergence;
+  /** The last good backup of this history. */
+  readonly #reference: Backup | undefined;
+  /** The sides that do not continue it. */
+  readonly #refuted: Set<Side>;
+  /** These candidates are accepted only if they continue it. */
+  readonly #trials = new Set<Candidate>();
+
+  constructor(sides: Divergence, { backups }: Pick<Catalog, 'backups'>, { lineage }: Pick<LineageAssignment, 'lineage'>) {
+    this.#sides = sides;
+    this.#reference = backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+    const backedUp = BigInt(this.#reference?.manifest.revision ?? 0);
+    this.#refuted = new Set(sides.filter(({ revision }) => revision < backedUp));
+  }
+
+  /** Puts a trial of each side first. All members follow, because a backup of any data is better than none. */
+  order(candidates: readonly Candidate[]): Candidate[] {
+    const membersOf = (side: Side | undefined): Candidate[] => candidates.filter((candidate) => this.#sideOf(candidate) === side);
+    const possible = this.#sides.filter((side) => !this.#refuted.has(side));
+    if (this.#reference !== undefined) for (const side of possible) this.#trials.add({ ...membersOf(side)[0]! });
+    return [...this.#trials, ...[...possible, undefined, ...this.#refuted].flatMap(membersOf)];
+  }
+
+  /** @throws WardenError `history-broken` if the next candidate should be tried */
+  async requireHistory(candidate: Candidate, continuesHistory: () => Promise<boolean>): Promise<void> {
+    if (!this.#trials.has(candidate) || (await continuesHistory())) return;
+    const side = this.#sideOf(candidate)!;
+    this.#refuted.add(side);
+    throw new WardenError('history-broken', `the data of ${namesIn(side).join(', ')} does not continue backup ${this.#reference?.id}`);
+  }
+
+  /** Adds the divergence to the verdict of the proof, which has compared only the members of the source's side. */
+  conclude<T extends Verdict>(verdict: T, source: Candidate): T {
+    const right = this.#rightSide(source);
+    const others = this.#sides.filter((side) => side !== right);
+    const reason = divergenceText(this.#sides);
+    const wrong = others.flatMap(({ members }) => members.map(({ id, name }) => ({ id: hex(id), name })));
+    const names = namesIn(...others);
+    const disagreement = { members: names, reason, ...(right && { wrong }) };
+    const conclusion = right === undefined ? 'it is unclear which data is correct' : `${names.join(', ')} had different data`;
+    const message = `${conclusion}; this backup has the data of ${source.status.name || source.status.endpoint}: ${reason}`;
+    const isGood = right !== undefined && right === this.#sideOf(source);
+    return {
+      ...verdict,
+      disagreement,
+      ...(isGood ? {} : { suspect: verdict.suspect ?? message, matchesMajority: undefined }),
+      warnings: [...verdict.warnings, { code: DIVERGED_WARNING, message }],
+    };
+  }
+
+  /** A minority overrules the other sides only with a backup that does not rest on its own word. */
+  #rightSide(source: Candidate): Side | undefined {
+    const leading = leadingMajority(this.#sides);
+    if (!this.#trials.has(source)) return leading;
+    const own = this.#sideOf(source)!;
+    const isConfirmed = isProved(this.#reference!) || this.#reference!.difference !== undefined;
+    const isOnlyHeir = this.#sides.every((side) => side === own || this.#refuted.has(side));
+    if (own.isMajority || (isOnlyHeir && isConfirmed)) return own;
+    return leading !== undefined && this.#refuted.has(leading) ? undefined : leading;
+  }
+
+  #sideOf({ status }: Candidate): Side | undefined {
+    return sideOf(this.#sides, status.memberId);
+  }
+}
