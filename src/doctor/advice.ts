@@ -12,7 +12,7 @@ import { withCommands } from './advice/commands.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
 import { suspectSteps } from './advice/recover.ts';
-import { spaceSteps } from './advice/space.ts';
+import { diskSteps, spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
 import type { Finding } from './types.ts';
@@ -45,6 +45,8 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'members-diverged': dataSteps,
   'writes-time-out': writeSteps,
   'no-space': spaceSteps,
+  'defrag-paused': diskSteps,
+  'defrag-lacks-space': diskSteps,
   'no-spare-member': absenceSteps,
   'member-down': absenceSteps,
   'member-unstarted': absenceSteps,
@@ -63,7 +65,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   // The steps for an outage start or restart members.
   ['force-new-cluster-set', 'no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
-  ['no-space', 'quota-near'],
+  ['defrag-paused', 'no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],
   [
     'backups-hidden',

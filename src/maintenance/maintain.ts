@@ -23,6 +23,7 @@ import { samplesFile } from './samples.ts';
 import { DEFAULT_TIMINGS, type StepTimings } from './steps/step-context.ts';
 import type { RoundResult, Observation } from './types.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { diskReader } from './observe/disks.ts';
 
 /** The lock of a dead process expires after this time, or later if a long pause is predicted. */
 const LOCK_TTL_SECONDS = 30;
@@ -152,6 +153,7 @@ async function withResources<T>(
       past: (clusterId) => record.current(clusterId),
       marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
       disagreement: () => stored.disagreement,
+      readDisks: diskReader(cluster, config),
       lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
       now,
       logger,

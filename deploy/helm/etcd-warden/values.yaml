@@ -75,6 +75,9 @@ controlPlane:
   platform: kubeadm
   # Directory on each node that contains the etcd client certificate, if it differs from the platform default.
   certificates: ''
+  # Data directory of etcd on each node, if it differs from the platform default. The pods mount it read-only, to check the free disk space
+  # before a defragmentation. `none` omits the mount.
+  dataDir: ''
   # Mounts the files of the control plane read-only, and stores them with each backup, so that the cluster can be rebuilt after the loss of
   # all nodes. Requires `encryption.recipients`. Anyone who can exec into the pods can then read the CA keys.
   backupFiles: false

@@ -41,7 +41,7 @@ export function quotaFindings(
   forecast: QuotaForecast | undefined,
 ): Finding[] {
   return evaluateQuota(quotaFacts(report, maintenance, { by: 'operator', forecast }))
-    .filter(({ code }) => code === 'quota-near')
+    .filter(({ code }) => ['quota-near', 'defrag-lacks-space', 'defrag-paused'].includes(code))
     .map(({ before = [], change: _change, after: _after, ...finding }) => ({
       ...finding,
       steps: before.map(({ title, args }) => ({ title, commands: [command('etcd-warden', ...args)] })),

@@ -20,6 +20,7 @@ import type { Observation } from '../cluster/observer.ts';
 import { deferToSuccession } from '../../doctor/members/succession.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import { SICKNESS_CODES, sicknessOf } from '../../doctor/members/sickness.ts';
+import { DISK_CODES, diskFindings } from '../../doctor/quota/disk.ts';
 
 /** Only a doctor run can find these backup problems. */
 const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
@@ -34,6 +35,7 @@ const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
   ...Object.keys(DAEMON_FINDINGS),
   ...Object.keys(RECOVERY_FINDINGS),
   ...SICKNESS_CODES,
+  ...Object.values(DISK_CODES),
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
 
@@ -138,8 +140,9 @@ function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Fi
 
 function maintenanceFindings({ enabled, last, error }: MaintenanceStatus): Finding[] {
   if (!enabled) return [];
-  const refusal = last?.refusals.find(({ rule }) => !EXPECTED_REFUSALS.has(rule));
+  const refusal = last?.refusals.find(({ rule }) => !EXPECTED_REFUSALS.has(rule) && !(rule in DISK_CODES));
   return [
+    ...diskFindings(last?.refusals ?? []),
     ...(error === undefined
       ? []
       : [{ code: 'maintenance-failed' as const, measured: `the last maintenance round failed: ${failureText(error)}` }]),

@@ -5,6 +5,7 @@ import type { Adviser } from './types.ts';
 
 const DECISIONS: Readonly<Record<OperatorDecision, string>> = {
   space: 'delete unneeded keys, or raise the quota',
+  disk: "make room on the member's disk: a defragmentation writes a second copy of the database",
   learner: 'promote or remove the learner: etcd does not defragment learners',
   members: 'bring the other members back: until then, no command can clear NOSPACE',
   data: 'find out which member has the wrong data: until then, no command can clear NOSPACE',
@@ -21,12 +22,15 @@ export const spaceSteps: Adviser = (finding, facts) => {
   const recovery = recoveryAdviceOf(maintenance.state, maintenance.policy);
   if (recovery.kind === 'command') {
     const pauseWarning = recovery.degraded ? '. A member is down, so the whole cluster may pause briefly' : '';
+    const { live } = maintenance.state;
+    const isUnmeasured = live?.whole === false && live.estimatedBytes === undefined;
     return [
       {
         title: 'compact, defragment all members one at a time, and disarm NOSPACE',
         why: `etcd accepts no writes until this is done${pauseWarning}`,
         commands: [warden(...recovery.args)],
         answer: '"done"',
+        ...(isUnmeasured && { notes: ['the live keys could not be measured; if they fill the quota, delete keys or raise the quota'] }),
       },
     ];
   }
@@ -45,3 +49,8 @@ export const spaceSteps: Adviser = (finding, facts) => {
   };
   return recovery.decision === 'space' ? [decision, ...steps] : [decision];
 };
+
+/** The same step as that of {@link spaceSteps}, so that it is listed once. */
+export const diskSteps: Adviser = ({ measured, remedy }) => [
+  { title: DECISIONS.disk, why: measured, commands: [], notes: remedy === undefined ? [] : [remedy], decision: true },
+];

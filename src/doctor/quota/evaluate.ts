@@ -7,6 +7,7 @@ import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import { remedyOf } from './remedy.ts';
 import { hasNospaceAlarm, RECOMMENDED_QUOTA, reclaimableOf, type ReclaimableSpace } from './reclaimable-space.ts';
 import type { QuotaFacts, QuotaFinding } from './types.ts';
+import { diskFindings } from './disk.ts';
 
 /** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
 export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
@@ -17,7 +18,7 @@ const COMPACTION_SHARE = 0.1;
 export const IN_DANGER: ReadonlySet<FindingCode> = new Set<FindingCode>(['no-space', 'quota-near', 'quota-soon', 'full-of-data']);
 
 export function evaluateQuota(facts: QuotaFacts): QuotaFinding[] {
-  return [...space(facts), ...compaction(facts), ...largeQuota(facts)];
+  return [...space(facts), ...diskFindings(facts.plan.refusals), ...compaction(facts), ...largeQuota(facts)];
 }
 
 /** Returns the member that uses the largest share of its quota or, without quotas, the largest member. */

@@ -2,6 +2,7 @@
 import { freeBytes, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { QuotaFacts } from './types.ts';
+import { storedBytesOf } from '../../maintenance/planner/live-data.ts';
 
 /** MaxQuotaBytes in etcd's server/storage/quota.go, and "System limits" in its documentation. */
 export const RECOMMENDED_QUOTA = 8 * 1024 ** 3;
@@ -38,7 +39,7 @@ function historyOf(
   { contents, compactor, state: { live } }: Pick<QuotaFacts, 'state' | 'contents' | 'compactor'>,
 ): number | undefined {
   if (compactor === 'kubernetes') return 0;
-  if (live?.whole === true) return Math.max(0, dbSizeInUse - live.bytes);
+  if (live?.whole === true) return Math.max(0, dbSizeInUse - storedBytesOf(live));
   return contents === undefined ? undefined : Math.min(contents.historyBytes, dbSizeInUse);
 }
 

@@ -6,29 +6,48 @@ import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
 import { largestOfLiveKeys, LEVELS } from '../../writers/largest-writer.ts';
 import { LiveKeyTally } from '../../writers/live-key-tally.ts';
 import type { ClusterState } from '../planner/types.ts';
+import { PageTally } from './page-tally.ts';
 
 const SHOWN_PREFIXES = 4;
+/** From this share of the keys on, the others are assumed to be alike. */
+const MIN_COVERAGE = 0.25;
+
+interface Pass {
+  readonly prefixes: Groups<{ keys: number; bytes: number }>;
+  readonly writers: LiveKeyTally;
+  readonly pages: PageTally;
+  readonly keys: number;
+}
 
 /** NOSPACE recovery works without these measurements, so errors are ignored. */
-export async function measureLiveData(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
+export async function measureLiveData(access: ClusterAccess, state: Pick<ClusterState, 'members'>, signal: AbortSignal, limits = QUICK_SCAN_LIMITS): Promise<ClusterState['live']> {
   const endpoint = sourceOf(state);
   if (endpoint === undefined) return undefined;
   const keyPrefixOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);
-  const start = () => ({ prefixes: new Groups({ keys: 0, bytes: 0 }, ({ bytes }) => bytes), writers: new LiveKeyTally(LEVELS) });
-  let found = start();
+  // The full scan is the first pass. If it runs out of time, a second pass samples all prefixes.
+  const passes: Pass[] = [];
   const begin: Parameters<typeof readLiveData>[2]['begin'] = () => {
-    const { prefixes, writers } = (found = start());
+    const prefixes = new Groups({ keys: 0, bytes: 0 }, ({ bytes }) => bytes);
+    const pass = { prefixes, writers: new LiveKeyTally(LEVELS), pages: new PageTally(), keys: 0 };
+    passes.push(pass);
     return (record, keys) => {
       prefixes.add(keyPrefixOf(record.key).toString('latin1'), { keys, bytes: keys * (record.key.length + record.value.length) });
-      writers.take(record, keys);
+      pass.writers.take(record, keys);
+      pass.pages.take(record, keys);
+      pass.keys += keys;
     };
   };
   try {
-    const { missed, ...amount } = await readLiveData(access, endpoint, { prefixOf: keyPrefixOf, begin, limits: QUICK_SCAN_LIMITS }, signal);
-    const { groups, total } = found.prefixes.result();
+    const { missed: _, ...amount } = await readLiveData(access, endpoint, { prefixOf: keyPrefixOf, begin, limits }, signal);
+    // On a busy host, the samples may cover fewer keys than the scan did.
+    const found = passes.reduce((a, b) => (b.keys > a.keys ? b : a));
+    const coverage = found.keys / amount.keys;
+    const storedBytes = found.pages.total();
+    const estimate = coverage >= MIN_COVERAGE ? { estimatedBytes: Math.round(storedBytes / coverage) } : {};
+    const { groups } = found.prefixes.result();
     return {
       ...amount,
-      ...(amount.whole || missed > 0 ? {} : { estimatedBytes: Math.round(total.bytes) }),
+      ...(amount.whole ? { storedBytes } : estimate),
       largest: groups.slice(0, SHOWN_PREFIXES).map(({ name, counts: { keys, bytes } }) => ({
         prefix: displayPrefix(name === undefined ? undefined : Buffer.from(name, 'latin1')),
         keys: Math.round(keys),
@@ -43,7 +62,7 @@ export async function measureLiveData(access: ClusterAccess, state: ClusterState
 }
 
 /** Prefers a follower, which has less load than the leader. */
-function sourceOf({ members }: ClusterState): string | undefined {
+function sourceOf({ members }: Pick<ClusterState, 'members'>): string | undefined {
   const rank = ({ id, leader, voter, readMs }: ClusterState['members'][number]): number =>
     Number(id === leader) + 2 * Number(!voter) + 4 * Number(readMs === undefined);
   return members.filter(({ reachable }) => reachable).toSorted((a, b) => rank(a) - rank(b))[0]?.endpoint;

@@ -19,6 +19,7 @@ import type { Observation } from '../types.ts';
 import { probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
 import { divergenceText, namesIn } from '../../etcd/cluster/divergence.ts';
+import type { ReadDisks } from './disks.ts';
 
 export interface ObserverOptions {
   readonly cluster: ClusterConfig;
@@ -30,6 +31,7 @@ export interface ObserverOptions {
   readonly past: (clusterId: string) => MaintenanceHistory;
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
+  readonly readDisks?: ReadDisks;
   readonly lock: () => ClusterState['lock'];
   readonly now: () => Date;
   readonly logger: Logger;
@@ -75,14 +77,18 @@ export function openObserver(options: ObserverOptions): Observer {
     const clusterId = hex(view.clusterId);
     const past = options.past(clusterId);
     const context = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
-    const [observed, alarms, compactRevision, kubernetes] = await Promise.all([
+    const [observed, alarms, compactRevision, kubernetes, disks] = await Promise.all([
       Promise.all(probeTargetsOf(view).map((one) => probeMember(one, context, signal))),
       fetchAlarms(access, view, signal),
       view.quorum ? maintenanceClient.compactRevision(signal) : undefined,
       // A namespace hides the key of Kubernetes.
       view.quorum && view.proxy?.namespaced !== true ? detectKubernetes(maintenanceClient, notes, signal) : undefined,
+      options.readDisks?.(view, signal),
     ]);
-    const members = observed.map(({ state }) => state);
+    const members = observed.map(({ state }) => {
+      const disk = disks?.get(state.id);
+      return disk === undefined ? state : { ...state, disk };
+    });
     for (const { name, gaugesError } of members)
       if (gaugesError !== undefined) notes.push(`cannot read the metrics of ${name}: ${gaugesError}`);
     const nowMs = options.now().getTime();

@@ -18,6 +18,7 @@ import {
 } from './thresholds.ts';
 import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
+import { diskSpace } from './gates-disk.ts';
 
 /**
  * Why members are considered. `routine`: the daemon selects members that cross a threshold. `worthwhile`: an operator
@@ -116,7 +117,7 @@ function hasTrialFailed(view: View): boolean {
 }
 
 function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
-  const forbidden = forbiddenFor(member, view);
+  const forbidden = [...forbiddenFor(member, view), diskSpace(member, view)];
   if (reason === 'recovery' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
   return [
     ...forbidden,

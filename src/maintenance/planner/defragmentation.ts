@@ -16,7 +16,7 @@ import type { Action, MemberState, Rule } from './types.ts';
 import { lagOf, namesOf, type View } from './view.ts';
 
 /** An operator must see these refusals even if there is nothing to defragment. */
-export const CRITICAL_RULES: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum']);
+export const CRITICAL_RULES: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum', 'disk-filled']);
 
 export function defragmentation(members: readonly MemberState[], reason: Reason, view: View): Decision {
   const gates = gatesFor('defrag', view);

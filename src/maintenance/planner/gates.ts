@@ -8,6 +8,7 @@ import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
 import { degradedGates } from './gates-degraded.ts';
 import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
+import { diskFilled } from './gates-disk.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */
 const BACKOFF = { firstMs: 5 * 60_000, maxMs: 6 * 3_600_000 };
@@ -20,6 +21,7 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
     corruptAlarm(view),
     disagreement(view),
     lockElsewhere(view),
+    ...(purpose === 'defrag' ? diskFilled(view) : []),
     backingOff(view),
     ...taskGates(purpose, view),
     ...healthGates(purpose, view),

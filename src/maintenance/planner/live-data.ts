@@ -5,6 +5,25 @@ import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
+type LiveData = NonNullable<ClusterState['live']>;
+
+/** The page estimate may be this much too high. */
+const ESTIMATE_TOLERANCE = 0.1;
+
+/** What the live keys probably take in the database. The unfilled parts of their pages are not history. */
+export function storedBytesOf({ storedBytes, estimatedBytes, bytes }: LiveData): number {
+  return Math.max(bytes, storedBytes ?? estimatedBytes ?? 0);
+}
+
+/** What the live keys take at least. */
+export function leastBytesOf({ storedBytes = 0, bytes }: LiveData): number {
+  return Math.max(bytes, Math.round(storedBytes * (1 - ESTIMATE_TOLERANCE)));
+}
+
+export function hasNoHistory({ revision, compactRevision = 0n }: ClusterState): boolean {
+  return revision <= compactRevision;
+}
+
 /** Only the live data shows what fills the cluster now. The last backup may predate the burst of writes. */
 function deletionHint({ live }: ClusterState): string {
   const largest = live?.largest ?? [];
@@ -18,16 +37,16 @@ export function largestText(largest: readonly { readonly prefix: string; readonl
 /** Refuses if neither compaction nor defragmentation can bring every member below its threshold. */
 export function fullOfLiveData(view: View): Check | undefined {
   const { live } = view.state;
-  return live && fullOf(live.bytes, sizeOf(live), view);
+  return live && fullOf(leastBytesOf(live), storedSizeOf(live), view);
 }
 
 /**
- * Like `fullOfLiveData`, but based on samples. They can be wrong, so this only improves the advice to operators and
+ * Like `fullOfLiveData`, but based on estimates. They can be wrong, so this only improves the advice to operators and
  * never stops the daemon's recovery.
  */
 export function probablyFullOfLiveData(view: View): Check | undefined {
-  const { estimatedBytes } = view.state.live ?? {};
-  return estimatedBytes === undefined ? undefined : fullOf(estimatedBytes, `about ${formatBytes(estimatedBytes)}`, view);
+  const { live } = view.state;
+  return live && fullOf(storedBytesOf(live), storedSizeOf(live), view);
 }
 
 function fullOf(bytes: number, size: string, view: View): Check | undefined {
@@ -43,17 +62,26 @@ function fullOf(bytes: number, size: string, view: View): Check | undefined {
 
 export function freeSpaceHint(view: View, { all }: ManualCommands): string {
   const { live } = view.state;
-  if (live?.whole !== true || filledBy(live.bytes, view).length > 0) return deletionHint(view.state);
-  return all === undefined
-    ? `live keys take only ${sizeOf(live)}, so restart the members one at a time, and check the bytes in use again`
-    : `most of the space is taken by history, not live keys: ${all} compacts it`;
+  if (live?.whole !== true || filledBy(storedBytesOf(live), view).length > 0) return deletionHint(view.state);
+  if (all !== undefined) return `most of the space is taken by history, not live keys: ${all} compacts it`;
+  // A defragmentation measures the bytes in use afresh, so a restart would change nothing after one.
+  if (view.members.some((member) => isDefragmentedNow(member, view.state))) return deletionHint(view.state);
+  return `live keys take only ${storedSizeOf(live)}, so restart the members one at a time, and check the bytes in use again`;
+}
+
+function isDefragmentedNow({ id }: MemberState, state: ClusterState): boolean {
+  return hasNoHistory(state) && state.past.defrags[id]?.revision === String(state.revision);
 }
 
 function filledBy(bytes: number, view: View): MemberState[] {
   return view.members.filter((member) => member.reachable && wouldFill(bytes, sizesInRecovery(member, view), view.policy));
 }
 
-function sizeOf({ bytes, whole }: NonNullable<ClusterState['live']>): string {
+function storedSizeOf(live: LiveData): string {
+  return storedBytesOf(live) > live.bytes ? `about ${formatBytes(storedBytesOf(live))}` : sizeOf(live);
+}
+
+function sizeOf({ bytes, whole }: LiveData): string {
   return `${whole ? '' : 'more than '}${formatBytes(bytes)}`;
 }
 
@@ -64,7 +92,9 @@ function sizeOf({ bytes, whole }: NonNullable<ClusterState['live']>): string {
 export function contentText({ live, members, revision, compactRevision, marks, nowMs }: ClusterState): string | undefined {
   if (live === undefined) return undefined;
   const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));
-  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${live.keys} key${live.keys === 1 ? '' : 's'})`;
+  const stored = Math.min(inUse, storedBytesOf(live));
+  const pages = stored > live.bytes ? `, which take about ${formatBytes(stored)} of pages` : '';
+  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${live.keys} key${live.keys === 1 ? '' : 's'}${pages})`;
   const first = compactRevision ?? 0n;
   const changes = revision - (first > 1n ? first : 1n);
   if (changes <= 0n) return `${used}, and no history`;
@@ -76,6 +106,7 @@ export function contentText({ live, members, revision, compactRevision, marks, n
       : since !== undefined
         ? `more than ${formatDurationShort(nowMs - since.timeMs)} old`
         : 'age unknown';
-  const history = live.whole ? `about ${formatBytes(Math.max(0, inUse - live.bytes))} of history` : 'the rest is history';
+  const isKnown = live.whole || live.estimatedBytes !== undefined;
+  const history = isKnown ? `about ${formatBytes(inUse - stored)} of history` : 'an unknown amount of history';
   return `${used}, and ${history} (${changes} revision${changes === 1n ? '' : 's'}, ${age})`;
 }

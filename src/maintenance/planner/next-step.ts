@@ -9,6 +9,7 @@ import { fullOfLiveData } from './live-data.ts';
 import { gatesFor } from './gates.ts';
 import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
 import { isRecoveryRequest, mayBeDefragmenting, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
+import { diskFilled } from './gates-disk.ts';
 
 /** This is enough for a nine-member cluster, which needs 22 steps. */
 const MAX_STEPS = 40;
@@ -23,7 +24,9 @@ export function draftPlan(state: ClusterState, policy: Policy, request: RoundReq
   const found = decide(view);
   const obstacles = recoveryObstacles(view, found);
   const { action, checks, reasons, complete = false } = obstacles === undefined ? found : harmlessOnly(found, obstacles);
-  const refusals = reasons.filter(isRefused);
+  // An alert rests on this refusal, so no other obstacle may hide it.
+  const paused = request.kind === 'routine' && !reasons.some(({ rule }) => rule === 'disk-filled') ? diskFilled(view) : [];
+  const refusals = [...reasons.filter(isRefused), ...paused];
   const times = refusals.flatMap(({ againMs }) => againMs ?? []);
   return {
     action,

@@ -8,11 +8,14 @@ import { draftPlan } from './next-step.ts';
 import { probablyFullOfLiveData } from './live-data.ts';
 import type { ClusterState, Policy, Refusal, Rule, Work } from './types.ts';
 import { isZeroId, viewOf } from './view.ts';
+import { diskFilled } from './gates-disk.ts';
 
 /** What an operator must resolve before any command can clear NOSPACE. */
 export type OperatorDecision =
   /** Delete keys, or raise the quota. */
   | 'space'
+  /** Make room on a member's disk. */
+  | 'disk'
   /** Promote or remove a learner: it is too full, and etcd does not defragment learners. */
   | 'learner'
   /** Start or replace members, or repair their disks and network. */
@@ -52,6 +55,9 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
   const works: readonly ManualWork[] = noSpaceAlarms.every(({ memberId }) => isOrphan(memberId))
     ? [{ kind: 'disarm', yes: true }]
     : [RECOVERY, { ...RECOVERY, degraded: true }];
+  // A manual command overrides this rule, so it would fill the disk again.
+  const filled = diskFilled(viewOf(state, policy, { kind: 'routine', since: state.nowMs }));
+  if (filled.length > 0) return { kind: 'decision', decision: 'disk', refusals: filled.map((check) => refusalOf(check, NO_COMMAND)) };
   const found = works.find((work) => refusalsOf(work, state, policy).length === 0);
   const full = found?.kind === 'defrag' ? probablyFullOfLiveData(viewOf(state, policy, { ...found, since: state.nowMs })) : undefined;
   if (full !== undefined) return { kind: 'decision', decision: 'space', refusals: [refusalOf(full, NO_COMMAND)] };
@@ -60,6 +66,7 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
   const concernsLearner = ({ member }: Refusal): boolean => state.members.some(({ name, voter }) => name === member && !voter);
   const decision = decisionOf(refusals);
   const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE_RULES.includes(rule)).every(concernsLearner);
+  if (decision === 'disk') return { kind: 'decision', decision, refusals: refusals.filter(({ rule }) => rule === 'disk-space') };
   return { kind: 'decision', decision: isLearnerFull ? 'learner' : decision, refusals };
 }
 
@@ -141,6 +148,7 @@ const SPACE_RULES: readonly Rule[] = ['live-data', 'above-threshold', 'nothing-t
 const DECISIONS: readonly (readonly [OperatorDecision, readonly Rule[]])[] = [
   ['data', ['corrupt-alarm', 'members-disagree']],
   ['members', ['no-quorum', 'member-down', 'learner-catching-up', 'leader-stays', 'quorum-at-risk', 'single-member', 'member-slow']],
+  ['disk', ['disk-space']],
   ['space', SPACE_RULES],
   ['release', ['version-hazard', 'version-unchecked']],
   ['program', ['foreign-snapshot']],

@@ -65,6 +65,8 @@ const CASES: Readonly<Record<Exclude<Rule, 'own-read'>, Case>> = {
   'single-member': [clusterOf(2)],
   'leader-stays': [all({ readMs: 2000 }), defragRequest({ members: ['1a'] })],
   'freeze-too-long': [all({ rate: { bytesPerSecond: 1e6, learned: true } })],
+  'disk-space': [all({ disk: { freeBytes: MIB, copies: [] } })],
+  'disk-filled': [clusterOf(3, past({ ended: { atMs: NOW_MS - HOUR_MS, member: '2a', file: '/data/member/snap/db.tmp.1' } }))],
   'outside-window': [clusterOf(3, { window: { configured: true, open: false, nextMs: undefined } })],
   compacting: [all({ compacting: true })],
   cooldown: [clusterOf(3, past({ defrags: { '2a': DEFRAG } }))],

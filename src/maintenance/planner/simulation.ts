@@ -2,6 +2,7 @@
 import { predictedPauseMs } from './defrag-rate.ts';
 import { sizesOf, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, MemberState, MaintenanceHistory, Policy } from './types.ts';
+import { leastBytesOf } from './live-data.ts';
 
 /** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
 const STEP_MS = 1;
@@ -46,8 +47,10 @@ export function simulateStep(action: Action, before: ClusterState, policy: Polic
 /** Assumes that a compaction frees enough space, unless the live keys alone are too large. */
 function compacted(member: MemberState, { live }: ClusterState, policy: Policy): MemberState {
   const { quota, dbSizeInUse } = member;
-  if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), policy)) return member;
-  return { ...member, dbSizeInUse: Math.max(live?.bytes ?? 0, Math.ceil(quota.bytes * policy.quotaShare) - 1) };
+  const liveBytes = live === undefined ? 0 : leastBytesOf(live);
+  const disk = member.disk && { disk: { ...member.disk, copyBytes: Math.min(dbSizeInUse, liveBytes) } };
+  if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), policy)) return { ...member, ...disk };
+  return { ...member, ...disk, dbSizeInUse: Math.max(liveBytes, Math.ceil(quota.bytes * policy.quotaShare) - 1) };
 }
 
 /** Under NOSPACE, a member can overreport its bytes in use, so more space may be reclaimed. */

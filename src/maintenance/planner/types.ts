@@ -25,6 +25,14 @@ export interface MemberGauges {
   readonly startedMs: number | undefined;
 }
 
+export interface MemberDisk {
+  readonly freeBytes: number;
+  /** The names of the copies that defragmentations have left in `member/snap`. */
+  readonly copies: readonly string[];
+  /** Only in a simulation, after a compaction: the least that a defragmentation has to copy. */
+  readonly copyBytes?: number;
+}
+
 export interface MemberState {
   readonly id: string;
   /** Falls back to the ID if the member has no name. */
@@ -64,6 +72,8 @@ export interface MemberState {
   readonly gauges: MemberGauges | undefined;
   readonly gaugesError: string | undefined;
   readonly compacting: boolean;
+  /** Undefined if the member's disk cannot be seen from this process. */
+  readonly disk?: MemberDisk | undefined;
   /** The defragmentation speed. `learned` is true if it was measured earlier, and false for an estimate. */
   readonly rate: { readonly bytesPerSecond: number; readonly learned: boolean };
 }
@@ -105,8 +115,8 @@ export interface MaintenanceHistory {
   readonly disarmedMs: number | undefined;
   /** The last failed round, and the number of consecutive failures. */
   readonly failure: { readonly atMs: number; readonly count: number; readonly rule: string; readonly reason: string } | undefined;
-  /** The last member whose process exited during its defragmentation. */
-  readonly ended?: { readonly atMs: number; readonly member: string } | undefined;
+  /** The last member whose defragmentation ended its process, or filled its disk. `file` is the copy that filled the disk. */
+  readonly ended?: { readonly atMs: number; readonly member: string; readonly file?: string | undefined } | undefined;
   /** The revisions that rounds without a daemon have seen, oldest first. */
   readonly marks?: readonly RevisionMark[] | undefined;
 }
@@ -156,7 +166,9 @@ export interface ClusterState {
         readonly keys: number;
         readonly bytes: number;
         readonly whole: boolean;
-        /** The estimated size of all live keys, if `whole` is false and the samples cover all of them. */
+        /** What the live keys take in a defragmented database, with the unfilled parts of pages. Set if `whole` is true. */
+        readonly storedBytes?: number | undefined;
+        /** An estimate of the same, if `whole` is false and enough keys were read or sampled. */
         readonly estimatedBytes?: number | undefined;
         /** The largest prefixes, as text. If `whole` is false, their sizes are estimates. */
         readonly largest?: readonly { readonly prefix: string; readonly keys: number; readonly bytes: number }[];
@@ -274,6 +286,8 @@ export const RULES = {
   'single-member': 'with one or two voters, defragmentation pauses the whole cluster',
   'leader-stays': 'no other voter can take over as the leader',
   'freeze-too-long': 'the pause would exceed maintenance.maxFreeze',
+  'disk-space': "a member's disk has no room for the copy that a defragmentation writes",
+  'disk-filled': 'a defragmentation has filled a disk, or ended a member, whose disk cannot be seen from here',
   'outside-window': 'routine work waits for the maintenance window',
   compacting: 'a compaction has not finished',
   cooldown: 'the member was defragmented recently',

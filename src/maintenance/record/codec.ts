@@ -3,7 +3,7 @@
  *
  *   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"? },
  *     "defrags": { "<member ID, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },
- *     "ended": { "atMs", "member" }?, "marks": [[<ms>, "<revision>"]]? }
+ *     "ended": { "atMs", "member", "file"? }?, "marks": [[<ms>, "<revision>"]]? }
  *
  * Only the file contains the cluster ID, because without a configuration all clusters share one
  * name and one file.
@@ -66,7 +66,7 @@ const readRecord = record<MaintenanceHistory & { readonly clusterId: string | un
   failure: optional(
     record<NonNullable<MaintenanceHistory['failure']>>({ atMs: nonNegative, count: integer, rule: anyString, reason: anyString }),
   ),
-  ended: optional(record<NonNullable<MaintenanceHistory['ended']>>({ atMs: nonNegative, member: hexId })),
+  ended: optional(record<NonNullable<MaintenanceHistory['ended']>>({ atMs: nonNegative, member: hexId, file: optional(anyString) })),
   marks: optional(list(readMark, 1000)),
 });
 

@@ -14,7 +14,7 @@ export type Change =
   | { readonly kind: 'disarmed'; readonly atMs: number }
   | { readonly kind: 'failed'; readonly atMs: number; readonly rule: string; readonly reason: string }
   | { readonly kind: 'recovered'; readonly atMs: number }
-  | { readonly kind: 'ended'; readonly atMs: number; readonly member: string };
+  | { readonly kind: 'ended'; readonly atMs: number; readonly member: string; readonly file?: string };
 
 export const EMPTY_HISTORY: MaintenanceHistory = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
 
@@ -42,8 +42,10 @@ export function withChange(past: MaintenanceHistory, change: Change): Maintenanc
     case 'recovered':
       if (past.failure === undefined) return past;
       return merged({ ...EMPTY_HISTORY, failure: { atMs: change.atMs, count: 0, rule: '', reason: '' } }, past);
-    case 'ended':
-      return merged({ ...EMPTY_HISTORY, ended: { atMs: change.atMs, member: change.member } }, past);
+    case 'ended': {
+      const { kind: _, ...ended } = change;
+      return merged({ ...EMPTY_HISTORY, ended }, past);
+    }
   }
 }
 

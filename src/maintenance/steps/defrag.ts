@@ -15,6 +15,7 @@ import type { ActionResult } from '../types.ts';
 import { startPauseMeter, type PauseMeter } from './pause-meter.ts';
 import { seemsDead, waitUntilServing } from './wait-for-member.ts';
 import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
+import { upstreamMessage } from '../../etcd/error-causes.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 
@@ -95,6 +96,7 @@ async function runDefragmentation(
   const tookMs = Math.round(performance.now() - started);
   const pausedMs = Math.min(tookMs, Math.round(meter.longestMs()));
   crashPoint('after-defrag');
+  if (call.outcome === 'failed' && DISK_FULL.test(upstreamMessage(call.error))) await failOnFullDisk(member, call.error, context);
   const after = await waitUntilServing(member, context);
   const afterBytes = (memberOf(after, member.id) ?? member).dbSize;
   const sizes = `its database size was ${formatBytes(beforeBytes)} and is now ${formatBytes(afterBytes)}`;
@@ -143,6 +145,20 @@ async function runDefragmentation(
     ...(call.overdue ? { overdue: true } : {}),
     message: `${name} was defragmented in ${formatDurationShort(Math.max(1, tookMs))}${pauseText}, from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}`,
   };
+}
+
+/** Go's texts for ENOSPC and EDQUOT. */
+const DISK_FULL = /no space left on device|disk quota exceeded/;
+
+/** The member has given up, so there is nothing to wait for. Before 3.4.35 and 3.5.17, it crashes at its next write. */
+async function failOnFullDisk({ id, name }: MemberState, error: Error, context: StepContext): Promise<never> {
+  const file = /\/[^\s:]{1,300}\/db\.tmp[.\w]{0,30}/.exec(upstreamMessage(error))?.[0] ?? 'member/snap/db.tmp.*';
+  await context.note({ kind: 'ended', atMs: context.now().getTime(), member: id, file });
+  throw unexpectedResult(
+    `the defragmentation of ${name} failed, because its disk is full: ${error.message}`,
+    `on the host of ${name}, delete ${file} if it exists, make room for a second copy of the database, and check that etcd still runs`,
+    error,
+  );
 }
 
 /** The request has arrived this long after it was sent. Even an empty database takes 3 ms to defragment. */

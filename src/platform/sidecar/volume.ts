@@ -6,6 +6,7 @@ import { exists } from '../../local-data/files.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
+import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../local-data/disk-room.ts';
 
 /** The response of `GET /volume`. */
 export interface VolumeReport {
@@ -17,6 +18,8 @@ export interface VolumeReport {
   readonly id?: string | undefined;
   /** The IDs of the volumes with which the cluster was created. */
   readonly founders?: readonly string[] | undefined;
+  /** Absent if it cannot be measured, and in earlier releases. */
+  readonly disk?: DiskRoom | undefined;
 }
 
 /** Files next to the data directory. */
@@ -32,7 +35,7 @@ export function volumeFile(dataDir: string, file: keyof typeof VOLUME_FILES): st
 }
 
 /** @throws if the volume is unreadable, which must not look as if it were empty */
-export function readVolume({ name: pod, kind, dataDir }: SidecarPod): Promise<VolumeReport> {
+export async function readVolume({ name: pod, kind, dataDir }: SidecarPod): Promise<VolumeReport> {
   const read = async (): Promise<VolumeReport> => {
     if (dataDir === undefined) return { pod, kind, data: (await exists(NEW_VOLUME_MARKER)) ? 'none' : 'unknown' };
     // Reads in the reverse order of the writes, so that a report of data includes the founders.
@@ -41,7 +44,9 @@ export function readVolume({ name: pod, kind, dataDir }: SidecarPod): Promise<Vo
     const founders = await readLines(volumeFile(dataDir, 'founders'));
     return { pod, kind, data, id, founders };
   };
-  return withDiskTimeout(dataDir ?? CHANGES_PATH, read, { timeoutMs: TIMEOUT_MS });
+  const report = await withDiskTimeout(dataDir ?? CHANGES_PATH, read, { timeoutMs: TIMEOUT_MS });
+  // The change log is on the same volume, and has the same path in every process of the container.
+  return { ...report, disk: (dataDir === undefined ? undefined : await readDiskRoom(dataDir)) ?? (await readDiskRoom(CHANGES_PATH)) };
 }
 
 async function readLines(path: string): Promise<string[] | undefined> {
@@ -76,14 +81,14 @@ export async function fetchVolumes(own: SidecarPod, listen: string | undefined, 
 
 /** @param pod the pod that was queried; a stale DNS record can lead to a different one */
 export function parseVolumeReport(text: string, pod: string): VolumeReport | undefined {
-  const { pod: name, kind, data, id, founders } = JSON.parse(text) as Record<string, unknown>;
+  const { pod: name, kind, data, id, founders, disk } = JSON.parse(text) as Record<string, unknown>;
   const isValid =
     name === pod &&
     POD_KINDS.includes(kind as PodKind) &&
     ['present', 'none', 'unknown'].includes(data as string) &&
     (id === undefined || typeof id === 'string') &&
     (founders === undefined || (Array.isArray(founders) && founders.every((each) => typeof each === 'string')));
-  return isValid ? ({ pod, kind, data, id, founders } as VolumeReport) : undefined;
+  return isValid ? ({ pod, kind, data, id, founders, disk: parseDiskRoom(disk) } as VolumeReport) : undefined;
 }
 
 /** Returns the body for any status. Unlike `fetch`, this ignores the proxy in the environment. */

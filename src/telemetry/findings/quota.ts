@@ -32,6 +32,18 @@ export const QUOTA_FINDINGS = {
     why: 'etcd counts free space inside the database file toward the quota, and only defragmentation reclaims that space.',
     act: 'Run `etcd-warden defrag`, or let the daemon do it (`maintenance.enabled`).',
   },
+  'defrag-lacks-space': {
+    verdict: 'warn',
+    title: "a member's disk has no room for a defragmentation",
+    why: 'A defragmentation writes a second copy of the database. Without it, the database cannot shrink, and NOSPACE cannot be cleared.',
+    act: "Free space on the member's disk, or enlarge it. Never delete WAL files.",
+  },
+  'defrag-paused': {
+    verdict: 'bad',
+    title: 'a failed defragmentation may have left member/snap/db.tmp.* on a full disk',
+    why: 'etcd exits when it cannot write to its disk. The daemon defragments no member until it sees room there, or a manual `defrag` succeeds.',
+    act: "On the member's host, delete `member/snap/db.tmp.*` in the data directory, and make room for a second copy of the database. Then run `etcd-warden defrag --member NAME`.",
+  },
   'no-compaction': {
     verdict: 'warn',
     title: 'the key history is never compacted',

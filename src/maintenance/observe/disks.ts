@@ -1,0 +1,72 @@
+/** Finds the disks of the members that this process can see: on this host, mounted by the chart, or through the other sidecars. */
+import { join } from 'node:path';
+import type { ClusterConfig, Config } from '../../config/types.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { readWalIdentity } from '../../local-data/data-dir.ts';
+import { type DiskRoom, readDiskRoom } from '../../local-data/disk-room.ts';
+import { listRunningInstances } from '../../platform/instances/list.ts';
+import { matchInstances } from '../../platform/instances/match.ts';
+import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
+import { fetchVolumes } from '../../platform/sidecar/volume.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+
+/** The chart's DaemonSet mounts the data directory of its node here. */
+const NODE_DATA_DIR = join(VOLUME_PATH, 'node');
+const SEARCH_TIMEOUT_MS = 5_000;
+const LOOPBACK_URL = /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\]):/;
+
+/** Returns the disks by hex member ID, and omits those that cannot be seen. Never rejects. */
+export type ReadDisks = (view: ClusterView, signal: AbortSignal) => Promise<ReadonlyMap<string, DiskRoom | undefined>>;
+
+export function diskReader(cluster: ClusterConfig, config: Config): ReadDisks {
+  const pod = sidecarPodOf(cluster, config);
+  // The search reads a file for every process, so it is repeated only after a member has gone down or come up.
+  let found: { readonly key: string; readonly directories: ReadonlyMap<bigint, string> } | undefined;
+  return async (view, signal) => {
+    const running = view.members.filter(({ reachable }) => reachable);
+    if (pod !== undefined) {
+      const peerUrls = new Map([...pod.peerUrls].filter(([name]) => running.some((member) => member.name === name)));
+      const volumes = await fetchVolumes({ ...pod, peerUrls }, config.http.listen, signal).catch(() => undefined);
+      return new Map(running.map(({ id, name }) => [hex(id), volumes?.get(name)?.disk]));
+    }
+    const key = running.map(({ id }) => id).join();
+    if (found?.key !== key) found = { key, directories: await findDataDirs(view, cluster, signal) };
+    return new Map(await Promise.all([...found.directories].map(async ([id, path]) => [hex(id), await readDiskRoom(path)] as const)));
+  };
+}
+
+async function findDataDirs(view: ClusterView, cluster: ClusterConfig, signal: AbortSignal): Promise<Map<bigint, string>> {
+  const directories = new Map<bigint, string>();
+  for (const dataDir of [NODE_DATA_DIR, cluster.dataDir].filter((each) => each !== undefined)) {
+    const owner = await findOwner(dataDir, view);
+    if (owner !== undefined) directories.set(owner, dataDir);
+  }
+  const wanted = { clusterIds: [hex(view.clusterId)], members: view.members, endpoints: cluster.endpoints };
+  const matches = await withTimeout(SEARCH_TIMEOUT_MS, signal, async (inner) =>
+    matchInstances(await listRunningInstances(inner), wanted, inner),
+  ).catch(() => []);
+  for (const member of view.members) {
+    const [match, ...others] = matches.filter(({ member: name, isForeign }) => name === labelOf(member) && !isForeign);
+    const dataDir = match?.instance.effective.readAt?.dataDir;
+    if (dataDir !== undefined && others.length === 0) directories.set(member.id, dataDir);
+  }
+  return directories;
+}
+
+/**
+ * Without the permission to read the WAL, the directory counts for the member on the loopback address. So does the data
+ * of a replaced member, which a mount follows when it is moved aside.
+ */
+async function findOwner(dataDir: string, { clusterId, members }: ClusterView): Promise<bigint | undefined> {
+  const local = members.filter(({ endpoint = '' }) => LOOPBACK_URL.test(endpoint));
+  const onlyLocal = local.length === 1 ? local[0]!.id : undefined;
+  try {
+    const identity = await readWalIdentity({ dataDir, walDir: undefined });
+    if (identity.kind !== 'known' || identity.clusterId !== clusterId) return undefined;
+    return members.find(({ id }) => id === identity.memberId)?.id ?? onlyLocal;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EACCES' ? onlyLocal : undefined;
+  }
+}
