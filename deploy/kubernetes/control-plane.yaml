@@ -126,6 +126,7 @@ spec:
             - { name: ca-crt, mountPath: "/etc/kubernetes/pki/etcd/ca.crt", readOnly: true }
             - { name: healthcheck-client-crt, mountPath: "/etc/kubernetes/pki/etcd/healthcheck-client.crt", readOnly: true }
             - { name: healthcheck-client-key, mountPath: "/etc/kubernetes/pki/etcd/healthcheck-client.key", readOnly: true }
+            - { name: etcd-data, mountPath: "/var/lib/etcd-volume/node", readOnly: true }
       volumes:
         - name: config
           configMap: { name: etcd-warden }
@@ -146,3 +147,5 @@ spec:
           hostPath: { path: "/etc/kubernetes/pki/etcd/healthcheck-client.crt", type: File }
         - name: healthcheck-client-key
           hostPath: { path: "/etc/kubernetes/pki/etcd/healthcheck-client.key", type: File }
+        - name: etcd-data
+          hostPath: { path: "/var/lib/etcd", type: DirectoryOrCreate }

@@ -442,6 +442,24 @@ groups:
           summary: '{{ $labels.cluster }}: latency between members is high'
           description: Latency between members is high. Writes wait for responses from a majority of the members. With the default timeouts, late responses also trigger leader elections.
           runbook: docs/findings.md#slow-peers
+      - alert: EtcdDoctorMembersDiverged
+        expr: max by (cluster) (etcd_warden_finding{code="members-diverged"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: members have diverged'
+          description: Members have diverged. They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.
+          runbook: docs/findings.md#members-diverged
+      - alert: EtcdDoctorWritesTimeOut
+        expr: max by (cluster) (etcd_warden_finding{code="writes-time-out"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: reads work, but writes time out'
+          description: Reads work, but writes time out. Clients of the member cannot write or get leases, although its health check may pass.
+          runbook: docs/findings.md#writes-time-out
       - alert: EtcdDoctorNoSpareMember
         expr: max by (cluster) (etcd_warden_finding{code="no-spare-member"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -613,6 +631,24 @@ groups:
           summary: '{{ $labels.cluster }}: a nearly full database needs defragmentation'
           description: A nearly full database needs defragmentation. etcd counts free space inside the database file toward the quota, and only defragmentation reclaims that space.
           runbook: docs/findings.md#defragmentation-due
+      - alert: EtcdDoctorDefragLacksSpace
+        expr: max by (cluster) (etcd_warden_finding{code="defrag-lacks-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: a member's disk has no room for a defragmentation"
+          description: A member's disk has no room for a defragmentation. A defragmentation writes a second copy of the database. Without it, the database cannot shrink, and NOSPACE cannot be cleared.
+          runbook: docs/findings.md#defrag-lacks-space
+      - alert: EtcdDoctorDefragPaused
+        expr: max by (cluster) (etcd_warden_finding{code="defrag-paused"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a failed defragmentation may have left member/snap/db.tmp.* on a full disk'
+          description: A failed defragmentation may have left member/snap/db.tmp.* on a full disk. etcd exits when it cannot write to its disk. The daemon defragments no member until it sees room there, or a manual `defrag` succeeds.
+          runbook: docs/findings.md#defrag-paused
       - alert: EtcdDoctorNoCompaction
         expr: max by (cluster) (etcd_warden_finding{code="no-compaction"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

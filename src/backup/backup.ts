@@ -68,7 +68,7 @@ import { canReuseBackup } from './take/concurrent-backup.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { backupsOfCluster } from '../catalog/history/successions.ts';
 import { learnSuccessions, type Relatives, runningRelatives, supersededWarning } from './take/succession.ts';
-import { SideChoice } from './take/side-choice.ts';
+import { SideChoice, withUnseenDivergence } from './take/side-choice.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -396,7 +396,7 @@ class BackupRun {
       );
       await this.#warnOfLimits(id, streamed, await v2Data, catalog, signal);
       const proved = await proof.finish(attempt);
-      const verdict = sides?.conclude(proved, streamed.candidate) ?? proved;
+      const verdict = sides?.conclude(proved, streamed.candidate) ?? withUnseenDivergence(proved, view, check.assignment);
       for (const { code, message } of verdict.warnings) this.#warn(code, message);
       const follows = earlierLineages(catalog, check.assignment.lineage);
       const taken: CheckedSnapshot = {

@@ -20,8 +20,6 @@ import { prepareProofPlan } from '../../verify/proof/prepare-plan.ts';
 import { labelOf, type ProofPlan } from '../../verify/proof/policy.ts';
 import { evaluateProof, type ProofSubject, type Verdict } from '../../verify/proof/verdict.ts';
 import type { AttemptResult } from './attempt.ts';
-import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
-import { DIVERGED_WARNING, divergedWarningOf } from '../../format/released-texts.ts';
 
 export interface ProofContext {
   readonly cluster: ClusterConfig;
@@ -76,22 +74,7 @@ export class BackupProof {
   }
 
   /** @throws only when the signal aborts */
-  async finish(attempt: Pick<AttemptResult, 'head' | 'scanResult' | 'file'>): Promise<BackupVerdict> {
-    return this.#withUnseenDivergence(await this.#evaluate(attempt));
-  }
-
-  /** A divergence lasts while one of its members does not respond. With a proof, `#remainingDisagreement` decides. */
-  #withUnseenDivergence(verdict: BackupVerdict): BackupVerdict {
-    const { catalog, lineage, view } = this.#proofContext;
-    const last = catalog.backups.findLast(({ manifest }) => manifest.lineage === lineage)?.manifest;
-    const disagreement = last && divergedWarningOf(last) !== undefined ? unrepaired(last.disagreement, view) : undefined;
-    const unseen = view.members.filter(({ name, reachable }) => !reachable && disagreement?.members.includes(name) === true);
-    if (disagreement === undefined || unseen.length === 0 || view.divergence !== undefined || verdict.proof !== undefined) return verdict;
-    const message = `${unseen.map(({ name }) => name).join(', ')} had diverged, and could not be compared again`;
-    return { ...verdict, disagreement, warnings: [...verdict.warnings, { code: DIVERGED_WARNING, message }] };
-  }
-
-  async #evaluate({ head, scanResult, file }: Pick<AttemptResult, 'head' | 'scanResult' | 'file'>): Promise<BackupVerdict> {
+  async finish({ head, scanResult, file }: Pick<AttemptResult, 'head' | 'scanResult' | 'file'>): Promise<BackupVerdict> {
     const { cluster, context, access } = this.#proofContext;
     const unproved = unprovableSchema(head);
     const isProvable = cluster.proof.enabled && unproved === undefined;

@@ -4,10 +4,12 @@
  */
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { divergenceText, leadingMajority, namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
+import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { Candidate, Divergence, Side } from '../../etcd/types.ts';
-import { DIVERGED_WARNING } from '../../format/released-texts.ts';
+import type { Candidate, ClusterView, Divergence, Side } from '../../etcd/types.ts';
+import { DIVERGED_WARNING, divergedWarningOf } from '../../format/released-texts.ts';
 import type { Verdict } from '../../verify/proof/verdict.ts';
 import type { LineageAssignment } from './generation.ts';
 
@@ -76,4 +78,14 @@ export class SideChoice {
   #sideOf({ status }: Candidate): Side | undefined {
     return sideOf(this.#sides, status.memberId);
   }
+}
+
+/** A divergence lasts while one of its members does not respond. With a proof, `BackupProof` carries it over instead. */
+export function withUnseenDivergence<T extends Verdict>(verdict: T, view: ClusterView, { parent }: Pick<LineageAssignment, 'parent'>): T {
+  if (parent === undefined || divergedWarningOf(parent.manifest) === undefined || verdict.proof !== undefined) return verdict;
+  const disagreement = unrepaired(parent.manifest.disagreement, view);
+  const unseen = view.members.filter((member) => !member.reachable && disagreement?.members.includes(labelOf(member)) === true);
+  if (unseen.length === 0) return verdict;
+  const message = `${unseen.map(labelOf).join(', ')} had diverged, and could not be compared again`;
+  return { ...verdict, disagreement, warnings: [...verdict.warnings, { code: DIVERGED_WARNING, message }] };
 }

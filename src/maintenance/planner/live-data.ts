@@ -64,13 +64,9 @@ export function freeSpaceHint(view: View, { all }: ManualCommands): string {
   const { live } = view.state;
   if (live?.whole !== true || filledBy(storedBytesOf(live), view).length > 0) return deletionHint(view.state);
   if (all !== undefined) return `most of the space is taken by history, not live keys: ${all} compacts it`;
-  // A defragmentation measures the bytes in use afresh, so a restart would change nothing after one.
-  if (view.members.some((member) => isDefragmentedNow(member, view.state))) return deletionHint(view.state);
+  if (filledBy(2 * storedBytesOf(live), view).length > 0) return deletionHint(view.state);
+  // The keys explain less than half of the bytes in use.
   return `live keys take only ${storedSizeOf(live)}, so restart the members one at a time, and check the bytes in use again`;
-}
-
-function isDefragmentedNow({ id }: MemberState, state: ClusterState): boolean {
-  return hasNoHistory(state) && state.past.defrags[id]?.revision === String(state.revision);
 }
 
 function filledBy(bytes: number, view: View): MemberState[] {

@@ -623,8 +623,10 @@ describe("the daemon's NOSPACE recovery without a member that is down", () => {
       const result = plan(withPast(without(), { ended }), POLICY, request);
       expect(result).toMatchObject({ action: undefined, refusals: [{ rule: 'member-down', member: 'm3' }] });
       expect(result.refusals[0]?.hint).toMatch(/full disk.*start m3/);
-      // A different member is down, or the member has been defragmented since.
-      expect(plan(withPast(without(), { ended: { ...ended, member: '2a' } }), POLICY, request).action?.kind).toBe('defrag');
+      // A different member is down: only an operator may try the member again that has come back.
+      const other = plan(withPast(without(), { ended: { ...ended, member: '2a' } }), POLICY, request);
+      expect(other.action?.kind ?? other.refusals[0]?.rule).toBe(request === ROUTINE ? 'disk-filled' : 'defrag');
+      // The member has been defragmented since.
       const later = { atMs: NOW_MS - MINUTE_MS, tookMs: 1, beforeBytes: 1, afterBytes: 1, inUseBytes: 1 };
       expect(plan(withPast(without(), { ended, defrags: { '3a': later } }), POLICY, request).action?.kind).toBe('defrag');
     }
