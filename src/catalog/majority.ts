@@ -57,7 +57,9 @@ export function evaluateDifference(
  * revisions, even without a proof.
  * @param backups the backups of one lineage, oldest first
  */
-export function currentDisagreement(backups: readonly { readonly manifest: Manifest; readonly difference?: Difference | undefined }[]): Manifest['disagreement'] {
+export function currentDisagreement(
+  backups: readonly { readonly manifest: Manifest; readonly difference?: Difference | undefined }[],
+): Manifest['disagreement'] {
   const last = backups.findLast(({ manifest }) => manifest.proof !== undefined || manifest.disagreement !== undefined);
   if (last?.manifest.disagreement === undefined) return undefined;
   if (divergedWarningOf(last.manifest) !== undefined && last !== backups.at(-1)) return undefined;

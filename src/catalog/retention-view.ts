@@ -15,7 +15,12 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   });
   const held = catalog.backups.flatMap((backup) => (backup.held === undefined ? [] : [{ id: backup.id, reason: `held: ${backup.held}` }]));
   const seams = catalog.seams.filter(({ accepted }) => !accepted).map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
-  return { backups, pins: [...held, ...needed, ...recoveryPins(catalog, store), ...divergencePins(catalog)], generations: catalog.generations, seams };
+  return {
+    backups,
+    pins: [...held, ...needed, ...recoveryPins(catalog, store), ...divergencePins(catalog)],
+    generations: catalog.generations,
+    seams,
+  };
 }
 
 function recoveryPins(catalog: Catalog, store: string): { readonly id: string; readonly reason: string }[] {

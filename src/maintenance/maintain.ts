@@ -126,7 +126,7 @@ interface RoundResources {
 }
 
 async function withResources<T>(
-  { cluster: clusterName, elected }: MaintainRequest,
+  { cluster: clusterName, elected, work: { kind } }: MaintainRequest,
   context: JobContext,
   prefetched: Prefetched,
   work: (resources: RoundResources) => Promise<T>,
@@ -154,6 +154,7 @@ async function withResources<T>(
       marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
       disagreement: () => stored.disagreement,
       readDisks: diskReader(cluster, config),
+      defragments: kind === 'defrag',
       lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
       now,
       logger,

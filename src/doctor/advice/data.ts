@@ -53,7 +53,11 @@ export const writeSteps: Adviser = ({ measured }, facts) => {
   if (view === undefined || dropping.length === 0) return [];
   const title = 'back up the data that the members still serve';
   // The raft index has moved back, which a backup would otherwise refuse.
-  const backup = { title, why: measured, commands: [warden('backup', '--accept-cluster', ...(facts.hasStore ? [] : ['--to', 'DIRECTORY']))] };
+  const backup = {
+    title,
+    why: measured,
+    commands: [warden('backup', '--accept-cluster', ...(facts.hasStore ? [] : ['--to', 'DIRECTORY']))],
+  };
   return [...(isRepairable(view, dropping) ? [] : [{ ...backup, decision: true }]), ...repairSteps(view, dropping, measured, facts)];
 };
 

@@ -10,6 +10,8 @@ export const DISK_CODES = {
 /** @param refusals those of a routine round */
 export function diskFindings(refusals: readonly Refusal[]): Omit<Finding, 'steps'>[] {
   return Object.entries(DISK_CODES).flatMap(([diskRule, code]) =>
-    refusals.filter(({ rule }) => rule === diskRule).map(({ member, message, hint }) => ({ code, subject: member, measured: message, remedy: hint })),
+    refusals
+      .filter(({ rule }) => rule === diskRule)
+      .map(({ member, message, hint }) => ({ code, subject: member, measured: message, remedy: hint })),
   );
 }

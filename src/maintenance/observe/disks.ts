@@ -14,7 +14,7 @@ import { withTimeout } from '../../util/timeouts.ts';
 
 /** The chart's DaemonSet mounts the data directory of its node here. */
 const NODE_DATA_DIR = join(VOLUME_PATH, 'node');
-const SEARCH_TIMEOUT_MS = 5_000;
+const SEARCH_TIMEOUT_MS = 10_000;
 const LOOPBACK_URL = /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\]):/;
 
 /** Returns the disks by hex member ID, and omits those that cannot be seen. Never rejects. */

@@ -20,7 +20,12 @@ interface Pass {
 }
 
 /** NOSPACE recovery works without these measurements, so errors are ignored. */
-export async function measureLiveData(access: ClusterAccess, state: Pick<ClusterState, 'members'>, signal: AbortSignal, limits = QUICK_SCAN_LIMITS): Promise<ClusterState['live']> {
+export async function measureLiveData(
+  access: ClusterAccess,
+  state: Pick<ClusterState, 'members'>,
+  signal: AbortSignal,
+  limits = QUICK_SCAN_LIMITS,
+): Promise<ClusterState['live']> {
   const endpoint = sourceOf(state);
   if (endpoint === undefined) return undefined;
   const keyPrefixOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);

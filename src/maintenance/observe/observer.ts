@@ -16,10 +16,11 @@ import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
 import type { Observation } from '../types.ts';
-import { probeMember, probeTargetsOf } from './member-probe.ts';
+import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
 import { divergenceText, namesIn } from '../../etcd/cluster/divergence.ts';
 import type { ReadDisks } from './disks.ts';
+import { isFragmented, isNearQuota, sizesOf } from '../planner/thresholds.ts';
 
 export interface ObserverOptions {
   readonly cluster: ClusterConfig;
@@ -32,6 +33,8 @@ export interface ObserverOptions {
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
   readonly readDisks?: ReadDisks;
+  /** An operator has requested a defragmentation, whatever the thresholds say. */
+  readonly defragments?: boolean;
   readonly lock: () => ClusterState['lock'];
   readonly now: () => Date;
   readonly logger: Logger;
@@ -77,14 +80,18 @@ export function openObserver(options: ObserverOptions): Observer {
     const clusterId = hex(view.clusterId);
     const past = options.past(clusterId);
     const context = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
-    const [observed, alarms, compactRevision, kubernetes, disks] = await Promise.all([
+    const [observed, alarms, compactRevision, kubernetes] = await Promise.all([
       Promise.all(probeTargetsOf(view).map((one) => probeMember(one, context, signal))),
       fetchAlarms(access, view, signal),
       view.quorum ? maintenanceClient.compactRevision(signal) : undefined,
       // A namespace hides the key of Kubernetes.
       view.quorum && view.proxy?.namespaced !== true ? detectKubernetes(maintenanceClient, notes, signal) : undefined,
-      options.readDisks?.(view, signal),
     ]);
+    // Finding the disks reads a file for every process, which a healthy cluster does not need.
+    const isDue = ({ state }: ObservedMember): boolean =>
+      [isNearQuota, isFragmented].some((crosses) => crosses(sizesOf(state), cluster.maintenance));
+    const mayDefragment = options.defragments === true || alarms.length > 0 || past.ended !== undefined || observed.some(isDue);
+    const disks = mayDefragment ? await options.readDisks?.(view, signal) : undefined;
     const members = observed.map(({ state }) => {
       const disk = disks?.get(state.id);
       return disk === undefined ? state : { ...state, disk };

@@ -1,5 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { clusterOf, defragRequest, fullCluster, HOUR_MS, MIB, POLICY, ROUTINE, rulesOf } from '../../../test/support/maintenance/planner.ts';
+import {
+  clusterOf,
+  defragRequest,
+  fullCluster,
+  HOUR_MS,
+  MIB,
+  POLICY,
+  ROUTINE,
+  rulesOf,
+} from '../../../test/support/maintenance/planner.ts';
 import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { plan } from './plan.ts';
 import { recoveryAdviceOf } from './recovery-commands.ts';

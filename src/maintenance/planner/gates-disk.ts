@@ -41,7 +41,8 @@ export function diskFilled(view: View): readonly Check[] {
   if (member.disk !== undefined || (ended.file === undefined && !member.reachable)) return [];
   const { name } = member;
   const file = ended.file ?? 'member/snap/db.tmp.*';
-  const what = ended.file === undefined ? `${name} exited during its last defragmentation` : `the last defragmentation filled the disk of ${name}`;
+  const what =
+    ended.file === undefined ? `${name} exited during its last defragmentation` : `the last defragmentation filled the disk of ${name}`;
   const message = `${what}, and may have left ${file} behind`;
   if (request.kind !== 'routine') return [checkOf('disk-filled', isConfirmed(view) ? 'overridden' : 'warned', message, { member: name })];
   const args = noSpace.length > 0 ? ['--all', '--yes', '--no-coordinate'] : ['--member', name, '--yes'];

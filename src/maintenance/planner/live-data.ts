@@ -89,8 +89,8 @@ export function contentText({ live, members, revision, compactRevision, marks, n
   if (live === undefined) return undefined;
   const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));
   const stored = Math.min(inUse, storedBytesOf(live));
-  const pages = stored > live.bytes ? `, which take about ${formatBytes(stored)} of pages` : '';
-  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${live.keys} key${live.keys === 1 ? '' : 's'}${pages})`;
+  const pages = stored > live.bytes ? ` in about ${formatBytes(stored)} of pages` : '';
+  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${live.keys} key${live.keys === 1 ? '' : 's'})${pages}`;
   const first = compactRevision ?? 0n;
   const changes = revision - (first > 1n ? first : 1n);
   if (changes <= 0n) return `${used}, and no history`;

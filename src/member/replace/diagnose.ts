@@ -112,7 +112,10 @@ export function symptomsOf(
       found.push(symptom);
   if (dropsWrites === true || member.writeFailure === 'dropped') add('drops-writes', `${label} serves reads, but drops every write`);
   if (differing?.includes(member.id) === true)
-    add('different-data', view.divergence ? divergenceText(view.divergence) : `the data hash of ${label} differs from that of the other members`);
+    add(
+      'different-data',
+      view.divergence ? divergenceText(view.divergence) : `the data hash of ${label} differs from that of the other members`,
+    );
   return found;
 }
 

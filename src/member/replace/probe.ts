@@ -123,7 +123,16 @@ export async function gatherEvidence(
   const isOther = managed?.dataDir !== undefined && dataPaths !== undefined && !(await isSameFile('/', managed.dataDir, dataPaths.dataDir));
   const { old } = subjectOf(state);
   const writeFailure = old && (await probeWrites(access, { ...view, members: [old] }, signal)).members[0]?.writeFailure;
-  const known = { log, dropsWrites: writeFailure === 'dropped', managed, otherDataDir: isOther ? managed.dataDir : undefined, edit, staying, obstacles, freshStartObstacle };
+  const known = {
+    log,
+    dropsWrites: writeFailure === 'dropped',
+    managed,
+    otherDataDir: isOther ? managed.dataDir : undefined,
+    edit,
+    staying,
+    obstacles,
+    freshStartObstacle,
+  };
   // Wrong data has no other symptom. But HashKV blocks writes on each member, so the comparison is skipped if the
   // member is broken anyway.
   const seemsHealthy = old !== undefined && symptomsOf(old, state, { ...known, differing: undefined }).length === 0;

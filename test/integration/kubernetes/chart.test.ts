@@ -343,7 +343,8 @@ describe('the chart', () => {
       const { volumes } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
       const ofNode = volumes.flatMap(({ hostPath }) => hostPath ?? []);
       expect(ofNode.filter(({ type }) => type === 'File')).toHaveLength(3);
-      expect(ofNode.filter(({ type }) => type !== 'File').map(({ path }) => path)).toEqual(['/var/lib/etcd-warden-kubernetes']);
+      const dataDir = platform === 'kubeadm' ? '/var/lib/etcd' : `/var/lib/rancher/${platform}/server/db/etcd`;
+      expect(ofNode.filter(({ type }) => type !== 'File').map(({ path }) => path)).toEqual(['/var/lib/etcd-warden-kubernetes', dataDir]);
     }
   });
 
@@ -355,7 +356,7 @@ describe('the chart', () => {
     const clusterDefaults = { encryption: { recipients: ['age1example'] }, backup: { files: ['/extra'] } };
     const { manifests } = await render({
       mode: 'control-plane',
-      controlPlane: { ...given, backupFiles: true },
+      controlPlane: { ...given, backupFiles: true, dataDir: 'none' },
       clusterDefaults,
       config: { stores },
     });

@@ -19,13 +19,11 @@ name: {{ $name }}
 {{- /* The path of the node, because a restore plan from this pod names these files in commands for the node. */}}
 folder: {{ .Values.controlPlane.certificates | default "/etc/kubernetes/pki/etcd" | clean | quote }}
 files: { caFile: ca.crt, certFile: healthcheck-client.crt, keyFile: healthcheck-client.key }
-dataDir: /var/lib/etcd
 label: ''
 tolerations: [{ key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule }]
 {{- else if has $name (list "rke2" "k3s") }}
 folder: /var/lib/rancher/{{ $name }}/server/tls/etcd
 files: { caFile: server-ca.crt, certFile: client.crt, keyFile: client.key }
-dataDir: /var/lib/rancher/{{ $name }}/server/db/etcd
 label: 'true'
 # Rancher and the RKE2 and k3s manuals taint server nodes in several ways, some with NoExecute.
 tolerations:
@@ -63,7 +61,7 @@ tolerations:
   {{- $wanted = append $wanted (dict "name" "encryption-config" "path" ($isKubeadm | ternary (dir .) .) "type" ($isKubeadm | ternary "Directory" "File")) -}}
 {{- end -}}
 {{- /* A defragmentation needs to know the free space there. A node with another data directory gets an empty one, which is ignored. */ -}}
-{{- $dataDir := .Values.controlPlane.dataDir | default $platform.dataDir -}}
+{{- $dataDir := .Values.controlPlane.dataDir | default ($isKubeadm | ternary "/var/lib/etcd" (print (dir (dir $certificates)) "/db/etcd")) -}}
 {{- if ne $dataDir "none" -}}
   {{- $wanted = append $wanted (dict "name" "etcd-data" "path" "/var/lib/etcd-volume/node" "source" $dataDir "type" "DirectoryOrCreate") -}}
 {{- end -}}
