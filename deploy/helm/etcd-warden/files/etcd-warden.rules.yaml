@@ -442,6 +442,24 @@ groups:
           summary: '{{ $labels.cluster }}: latency between members is high'
           description: Latency between members is high. Writes wait for responses from a majority of the members. With the default timeouts, late responses also trigger leader elections.
           runbook: docs/findings.md#slow-peers
+      - alert: EtcdDoctorMembersDiverged
+        expr: max by (cluster) (etcd_warden_finding{code="members-diverged"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: members have diverged'
+          description: Members have diverged. They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.
+          runbook: docs/findings.md#members-diverged
+      - alert: EtcdDoctorWritesTimeOut
+        expr: max by (cluster) (etcd_warden_finding{code="writes-time-out"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: reads work, but writes time out'
+          description: Reads work, but writes time out. Clients of the member cannot write or get leases, although its health check may pass.
+          runbook: docs/findings.md#writes-time-out
       - alert: EtcdDoctorNoSpareMember
         expr: max by (cluster) (etcd_warden_finding{code="no-spare-member"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -541,6 +559,33 @@ groups:
           summary: '{{ $labels.cluster }}: host clocks are out of sync'
           description: Host clocks are out of sync. Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.
           runbook: docs/findings.md#clock-skew
+      - alert: EtcdDoctorForceNewClusterSet
+        expr: max by (cluster) (etcd_warden_finding{code="force-new-cluster-set"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member will start with --force-new-cluster'
+          description: A member will start with --force-new-cluster. At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.
+          runbook: docs/findings.md#force-new-cluster-set
+      - alert: EtcdDoctorDataDirChanges
+        expr: max by (cluster) (etcd_warden_finding{code="data-dir-changes"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member will use a different data directory after a restart'
+          description: A member will use a different data directory after a restart. If that directory is empty or old, the member fails to start, or starts without its current data.
+          runbook: docs/findings.md#data-dir-changes
+      - alert: EtcdDoctorFileLimitNear
+        expr: max by (cluster) (etcd_warden_finding{code="file-limit-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member is close to its limit of open files'
+          description: A member is close to its limit of open files. At the limit, etcd accepts no new client connections.
+          runbook: docs/findings.md#file-limit-near
       - alert: EtcdDoctorClusterSuperseded
         expr: max by (cluster) (etcd_warden_finding{code="cluster-superseded"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
@@ -586,6 +631,24 @@ groups:
           summary: '{{ $labels.cluster }}: a nearly full database needs defragmentation'
           description: A nearly full database needs defragmentation. etcd counts free space inside the database file toward the quota, and only defragmentation reclaims that space.
           runbook: docs/findings.md#defragmentation-due
+      - alert: EtcdDoctorDefragLacksSpace
+        expr: max by (cluster) (etcd_warden_finding{code="defrag-lacks-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: a member's disk has no room for a defragmentation"
+          description: A member's disk has no room for a defragmentation. A defragmentation writes a second copy of the database. Without it, the database cannot shrink, and NOSPACE cannot be cleared.
+          runbook: docs/findings.md#defrag-lacks-space
+      - alert: EtcdDoctorDefragPaused
+        expr: max by (cluster) (etcd_warden_finding{code="defrag-paused"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a failed defragmentation may have left member/snap/db.tmp.* on a full disk'
+          description: A failed defragmentation may have left member/snap/db.tmp.* on a full disk. etcd exits when it cannot write to its disk. The daemon defragments no member until it sees room there, or a manual `defrag` succeeds.
+          runbook: docs/findings.md#defrag-paused
       - alert: EtcdDoctorNoCompaction
         expr: max by (cluster) (etcd_warden_finding{code="no-compaction"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
