@@ -41,6 +41,16 @@ describe.concurrent('detectDivergence', () => {
     expect(await detect([AHEAD, [1047, 1990]])).toBeUndefined();
   });
 
+  test('waits for a member that misses the first samples', async () => {
+    const readings = [AHEAD, AHEAD, BEHIND];
+    let missed = 0;
+    const sides = await detectDivergence(viewOf(...readings), (endpoint) => {
+      const index = Number(endpoint);
+      return Promise.resolve(index === 1 && missed++ < 2 ? undefined : statusOf(index, readings[index]!));
+    });
+    expect(sides?.map((side) => namesIn(side))).toEqual([['m1', 'm2'], ['m3']]);
+  });
+
   test('does not believe a single sample', async () => {
     expect(await detect([AHEAD, BEHIND], [AHEAD, AHEAD])).toBeUndefined();
   });

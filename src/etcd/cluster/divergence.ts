@@ -8,7 +8,7 @@ import { labelOf, statusesOf } from './cluster-view.ts';
 import { majority, MAX_LAG } from './voters.ts';
 
 const CONFIRMATIONS = 3;
-const MAX_SAMPLES = 5;
+const MAX_SAMPLES = 6;
 const SAMPLE_INTERVAL_MS = 100;
 
 /**
@@ -25,7 +25,7 @@ export async function detectDivergence(
   fetchStatus: (endpoint: string) => Promise<MemberStatus | undefined>,
   signal?: AbortSignal,
 ): Promise<Divergence | undefined> {
-  const known = statusesOf(view).filter(({ balanced, leader }) => balanced !== true && leader !== 0n);
+  const known = statusesOf(view).filter(({ balanced }) => balanced !== true);
   if (hasOneRevision(known)) return undefined;
   const sample = async ({ endpoint, clusterId, memberId, name }: MemberStatus): Promise<Sample[]> => {
     const before = await fetchStatus(endpoint);
@@ -35,14 +35,17 @@ export async function detectDivergence(
   };
   const rounds: Sample[][] = [];
   while (rounds.length < MAX_SAMPLES) {
-    const round = (await Promise.all(known.map(sample))).flat().filter(isSettled);
-    rounds.push(round);
-    if (sidesOf(rounds, 1).length === 0) return undefined;
-    const sides = sidesOf(rounds, CONFIRMATIONS);
-    if (sides.length > 0) return ranked(sides, view.voters);
+    const round = (await Promise.all(known.map(sample))).flat();
+    rounds.push(round.filter(isSettled));
+    // On a busy host a member can miss a sample, and without it there may be no majority.
+    const suspected = sidesOf(rounds, 1);
+    if (suspected.length === 0 && (round.length === known.length || rounds.length > 1)) return undefined;
+    const confirmed = sidesOf(rounds, CONFIRMATIONS);
+    if (confirmed.flat().length === known.length && confirmed.length === suspected.length) break;
     await sleep(SAMPLE_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
   }
-  return undefined;
+  const sides = sidesOf(rounds, CONFIRMATIONS);
+  return sides.length === 0 ? undefined : ranked(sides, view.voters);
 }
 
 function hasOneRevision(statuses: readonly MemberStatus[]): boolean {

@@ -25,7 +25,7 @@ import { detectDivergence } from './divergence.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 /** The member has just responded, so a slow response means that it is busy. */
-const SAMPLE_TIMEOUT_MS = 1_000;
+const SAMPLE_TIMEOUT_MS = 2_000;
 const LEARNER_LIST_TIMEOUT_MS = 15_000;
 /** Backups through a proxy work without the list, so they do not wait long for it. */
 const PROXY_LIST_TIMEOUT_MS = 4_000;
