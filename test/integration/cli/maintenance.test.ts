@@ -15,8 +15,8 @@ import { encode } from '../../support/etcd/protobuf.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const MIB = 1024 * 1024;
-/** The quota is large enough for some garbage, and small enough to fill quickly. */
-const QUOTA = 64 * MIB;
+/** Large enough for some garbage. The advice depends on a scan of the live keys, which a busy host must finish within its time limit. */
+const QUOTA = 16 * MIB;
 
 interface PlanJson {
   readonly outcome: string;
@@ -87,7 +87,7 @@ async function fetchSizes(members: readonly Member[] = cluster.members): Promise
 
 /** Fills a third of the quota with garbage by writing keys and deleting them. */
 async function createGarbage(at: Cluster): Promise<void> {
-  await at.fill({ keys: 2000, valueBytes: 10_000, prefix: '/garbage/', compressible: false });
+  await at.fill({ keys: 500, valueBytes: 10_000, prefix: '/garbage/', compressible: false });
   await at.etcdctl(['del', '--prefix', '/garbage/']);
 }
 
@@ -175,7 +175,7 @@ describe('three members', () => {
     const nothing = await warden(cluster, ['defrag', '--yes']);
     expect(nothing.code).toBe(0);
     expect(nothing.printed.join('\n')).toContain('nothing to do');
-    const { plan } = (await warden(cluster, ['defrag', '--dry-run', '--json', '--min-free', '5MiB', '--min-gain', '5MiB'])).json();
+    const { plan } = (await warden(cluster, ['defrag', '--dry-run', '--json', '--min-free', '2MiB', '--min-gain', '2MiB'])).json();
     // The manually defragmented member is in its cooldown, so only the other two have too much free space.
     expect(plan.steps.map(({ action }) => action)).toEqual(['defrag', 'move-leader', 'defrag']);
   });
@@ -188,7 +188,7 @@ describe('three members', () => {
     expect(new Set(actions.map(({ member }) => member))).toEqual(new Set(['m1', 'm2', 'm3']));
     expect(actions.at(-1)!.member).toBe(leader);
     expect((await cluster.leader()).name).not.toBe(leader);
-    expect(Math.max(...(await fetchSizes()))).toBeLessThan(5 * MIB);
+    expect(Math.max(...(await fetchSizes()))).toBeLessThan(MIB);
   });
 
   test('status shows sizes, the quota, the last defragmentation and the next maintenance', async () => {
@@ -196,7 +196,7 @@ describe('three members', () => {
     const text = printed.join('\n');
     expect(code).toBe(1); // There is no backup.
     expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /);
-    expect(text).toMatch(/^m1 .* 64\.0 MiB +\d+% .* ago +-$/m);
+    expect(text).toMatch(/^m1 .* 16\.0 MiB +\d+% .* ago +-$/m);
     expect(text).toContain('quota: reported by the members');
     expect(text).toMatch(/^compacted: to revision \d+ of \d+; last compacted by etcd-warden \S+ ago, to revision \d+$/m);
     expect(text).toMatch(/^maintenance: nothing is due$/m);
