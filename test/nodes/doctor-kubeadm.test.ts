@@ -45,6 +45,7 @@ async function isHealthy(): Promise<boolean> {
   return cluster.nodes[0].succeeds('etcd-warden status --cluster-only');
 }
 
-test.each(BREAKAGES)('a node that $name', { timeout: 900_000 }, (breakage) =>
-  breakAndFollow(breakage, { hosts: cluster.nodes, isHealthy, settleMs: 60_000 }),
-);
+for (const breakage of BREAKAGES)
+  test(`a node that ${breakage.name}`, { timeout: 900_000 }, () =>
+    breakAndFollow(breakage, { hosts: cluster.nodes, isHealthy, settleMs: 60_000 }),
+  );

@@ -35,6 +35,7 @@ const dropIn = (...lines: readonly string[]): string =>
   `mkdir -p $(dirname ${DROP_IN}); printf '%s\\n' ${lines.map((line) => `'${line}'`).join(' ')} >${DROP_IN}; systemctl daemon-reload`;
 const withFlag = (flag: string): string => restartAfter(dropIn('[Service]', 'ExecStart=', `ExecStart=/usr/bin/etcd ${flag}`));
 const withVariable = (line: string): string => restartAfter(`echo ${line} >>${SETTINGS}`);
+const UNTIL_EXITED = "timeout 60 sh -c 'while systemctl is-active etcd; do sleep 0.2; done'";
 const REMOVE_LAST_SETTING = `sed -i '$d' ${SETTINGS}`;
 const inBackground = (line: string): string => `systemd-run --unit=other ${line}; sleep 1`;
 
@@ -160,9 +161,16 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'has a full disk',
     code: 'disk-full',
     says: /has 0 B free/,
-    make: restartAfter(`
+    async make() {
+      await m1.sh(
+        restartAfter(`
       mv ${DATA} /var/data; mkdir ${DATA}; mount -t tmpfs -o size=200m tmpfs ${DATA}; cp -a /var/data/. ${DATA}; rm -r /var/data
       cat /dev/zero >${DATA}/junk || true`),
+      );
+      // etcd runs until its database has to grow.
+      for (let key = 0; key < 10; key++) await victim.etcd.etcdctl(m2, 'put', `/large/${key}`, 'x'.repeat(50_000));
+      await m1.sh(UNTIL_EXITED);
+    },
     manual: [/free up space/, `systemctl stop etcd; rm ${DATA}/junk; cp -a ${DATA} /var/data; umount ${DATA}; mv -T /var/data ${DATA}`],
   },
   {
@@ -179,7 +187,7 @@ const BREAKAGES: readonly Breakage[] = [
     make: restartAfter(`dd if=/dev/urandom of=$(ls ${DATA}/member/wal/*.wal | head -n 1) bs=1 seek=200 count=16 conv=notrunc`),
     isGone: true,
   },
-  { name: 'has lost its data', code: 'data-missing', says: /has no data/, make: restartAfter(`rm -r ${DATA}/member`), isGone: true },
+  { name: 'has lost its data', code: 'data-missing', says: /has no data/, make: `systemctl stop etcd; rm -r ${DATA}/member`, isGone: true },
   {
     name: 'was removed from the cluster',
     code: 'member-was-removed',
@@ -188,7 +196,7 @@ const BREAKAGES: readonly Breakage[] = [
       const id = /^(\w+), started, m1,/m.exec(await victim.etcd.etcdctl(m2, 'member', 'list'))![1]!;
       await m2.sh('sleep 6');
       await victim.etcd.etcdctl(m2, 'member', 'remove', id);
-      await m1.sh('while systemctl is-active etcd; do sleep 0.2; done');
+      await m1.sh(UNTIL_EXITED);
     },
     isGone: true,
   },
@@ -201,6 +209,7 @@ const BREAKAGES: readonly Breakage[] = [
   },
   {
     name: 'waits for peers that are stopped',
+    transcript: 'doctor-waiting',
     code: 'waiting-for-peers',
     says: /runs, and waits for m2, m3/,
     async make() {
@@ -222,10 +231,11 @@ const BREAKAGES: readonly Breakage[] = [
   {
     name: 'has missed a recovery',
     code: 'member-superseded',
-    says: /was recovered on 172\.30\.0\.12/,
+    says: /was recovered on m2/,
     async make() {
       await Promise.all([m1, m3].map((host) => host.sh('systemctl stop etcd')));
-      await recover(m2, ['--lost', 'm1,m3']);
+      // Without a store, the recovery ends with a warning.
+      await recover(m2, ['--lost', 'm1,m3'], { code: 3 });
       await recover(m3, ['--join', m2.address]);
     },
     isGone: true,
@@ -259,4 +269,5 @@ test('with the endpoints of all members, the cause still comes first, and the ex
   await m1.sh(START);
 });
 
-test.each(BREAKAGES)('a member that $name', (breakage) => breakAndFollow(breakage, { hosts: [m1, m2, m3], isHealthy, settleMs: 10_000 }));
+for (const breakage of BREAKAGES)
+  test(`a member that ${breakage.name}`, () => breakAndFollow(breakage, { hosts: [m1, m2, m3], isHealthy, settleMs: 10_000 }));

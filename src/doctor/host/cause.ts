@@ -237,7 +237,7 @@ const exited: Rule = (facts) => {
   if (exit === undefined || unitState === 'inactive' || port === 'silent' || DATA_FAULTS.has(exit.code)) return undefined;
   const { cause, text, times } = exit;
   const code = (cause && EXIT_CODES[cause]) ?? exit.code;
-  const how = code === 'out-of-memory' ? 'was killed for lack of memory' : times > 1 ? `has failed ${times} times` : 'has failed';
+  const how = code === 'out-of-memory' ? 'ran out of memory' : times > 1 ? `has failed ${times} times` : 'has failed';
   const fix = code === 'crashed' || code === 'waiting-for-peers' ? [] : [remedyStep(cause ? START_REMEDIES[cause] : FINDINGS[code].act)];
   const steps = code === 'settings-invalid' ? withSettingsFiles(fix, instance) : fix;
   return { code, message: `${instance.label} ${how}: ${text}`, steps, starts: true };

@@ -13,7 +13,8 @@ export function deferToCauses(findings: readonly Finding[], causes: readonly Fin
   const isExplained = (name: string): boolean => causes.some(({ subject = '' }) => subject === name);
   return findings.map((finding) => {
     const { code, subject = '' } = finding;
-    const isSymptom = code === 'no-quorum' || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
+    const isRepeated = causes.some((cause) => cause !== finding && cause.code === code && cause.subject === subject);
+    const isSymptom = isRepeated || code === 'no-quorum' || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
     return isSymptom ? { ...finding, role: 'symptom', remedy, steps: causes.flatMap(({ steps = [] }) => steps) } : finding;
   });
 }

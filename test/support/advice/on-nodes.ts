@@ -18,6 +18,8 @@ export interface Breakage {
   readonly manual?: readonly [title: RegExp, action: string | (() => Promise<unknown>)];
   /** Only then may the advice name `recover`. */
   readonly isGone?: true;
+  /** Saves the text for the docs under this name. */
+  readonly transcript?: string;
 }
 
 export interface Members {
@@ -31,12 +33,13 @@ export interface Members {
 export async function breakAndFollow(breakage: Breakage, members: Members): Promise<void> {
   const [host] = members.hosts;
   await perform(breakage.make, host);
-  const { code, stdout } = await warden(host, ['doctor'], { transcript: `doctor-${breakage.code}` });
-  const [headline = ''] = stdout.split(/\n +(?:BAD|warn): /);
-  expect(headline.replaceAll(/\s+/g, ' '), stdout).toMatch(breakage.says);
+  const { code, stdout } = await warden(host, ['doctor', '--json']);
+  const [first] = (JSON.parse(stdout) as { checks: { measured: string; findings: { code: string }[] }[] }).checks;
+  expect(first?.findings[0]?.code, stdout).toBe(breakage.code);
+  // This is the first line of the text.
+  expect(first?.measured, stdout).toMatch(breakage.says);
   expect(code).toBe(15);
-  const { checks } = JSON.parse((await warden(host, ['doctor', '--json'])).stdout) as { checks: { findings: { code: string }[] }[] };
-  expect(checks.flatMap(({ findings }) => findings)[0]?.code, stdout).toBe(breakage.code);
+  if (breakage.transcript !== undefined) await warden(host, ['doctor'], { transcript: breakage.transcript });
   const { entries, violations } = await followAdvice(stageOn(members, breakage), { duties: new Set(), command: () => 'status' });
   expect(violations, entries.join('\n')).toEqual([]);
   expect(await members.isHealthy(), entries.join('\n')).toBe(true);
