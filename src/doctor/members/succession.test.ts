@@ -21,6 +21,12 @@ test("each old member is told to join the successor's host, after a backup of th
   ]);
 });
 
+test('another host is never told to join the loopback address', () => {
+  const local: Side = { ...side('b'), members: [{ name: 'm1', endpoint: 'https://127.0.0.1:2379' }] };
+  const [finding] = evaluateSuccession({ ...nothing, records: [sampleSuccession()], sides: [side('a', 2), local] }, true);
+  expect(finding?.steps?.at(-1)?.commands).toEqual(['etcd-warden recover --join 10.0.0.1']);
+});
+
 test('a different cluster is replaced only if its key shows that it is no successor', () => {
   const stray = { endpoint: urlOf(1), clusterId: 0xbn, memberId: 1n, version: '', advertisedBy: 'm1', removed: false };
   const view = clusterViewOf([], { clusterId: 0xan, strays: [stray] });

@@ -1,4 +1,5 @@
 /** Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure. */
+import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { type Succession, winnerOf } from '../../format/succession.ts';
@@ -162,14 +163,21 @@ function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {
 
 function joinSteps({ sides, records }: SuccessionState, side: Side, winner: string): Step[] {
   const [member] = sides.find(({ clusterId }) => clusterId === winner)?.members ?? [];
+  const isOneHost = areLocal([...side.members, ...(member === undefined ? [] : [member])].map(({ endpoint }) => endpoint));
+  // A member that this host reaches on the loopback address has another address for the other hosts.
+  const addressOf = ({ name, endpoint }: Side['members'][number]): string => {
+    const recorded = records.flatMap(({ members }) => members).findLast((each) => each.name === name)?.peerUrls ?? [];
+    if (!areLocal([endpoint]) || isOneHost) return hostOf(endpoint);
+    return recorded.length > 0 ? hostOf(recorded[0]!) : (records.findLast(({ successor }) => successor === winner)?.host ?? 'HOST');
+  };
   const targetFor = (endpoint: string): string => {
     if (member === undefined) return records.findLast(({ successor }) => successor === winner)?.host ?? 'HOST';
     // With only a host, `--join` assumes the port of the old member.
-    return URL.parse(member.endpoint)?.port === URL.parse(endpoint)?.port ? hostOf(member.endpoint) : member.endpoint;
+    return URL.parse(member.endpoint)?.port === URL.parse(endpoint)?.port ? addressOf(member) : member.endpoint;
   };
   return side.members.map(({ name, endpoint }) => ({
     title: `join ${name} to cluster ${winner}`,
-    where: memberLocation(name, hostOf(endpoint)),
+    where: memberLocation(name, addressOf({ name, endpoint })),
     commands: [command('etcd-warden', 'recover', '--join', targetFor(endpoint))],
   }));
 }
