@@ -30,8 +30,11 @@ export function causeOf(facts: HostFacts): Cause | undefined {
   const isPortTaken = facts.obstacles.some(({ code }) => code === 'port-taken');
   const isUnseen =
     (port !== 'closed' && !isPortTaken && instance.pid === undefined) || (instance.platform === 'kubeadm' && pod === undefined);
-  if (process === undefined ? isUnseen : port === 'responds') return undefined;
-  const [found] = (process === undefined ? STOPPED_RULES : RUNNING_RULES).flatMap((rule) => rule(facts) ?? []);
+  if (process === undefined && isUnseen) return undefined;
+  // A member that has lost its quorum still accepts connections, but cannot check a password.
+  const arePeersKnown = peers.others.every(({ state }) => ['running', 'stopped', 'unreachable'].includes(state));
+  const rules = process === undefined ? STOPPED_RULES : port === 'responds' ? (arePeersKnown ? [waiting] : []) : RUNNING_RULES;
+  const [found] = rules.flatMap((rule) => rule(facts) ?? []);
   if (found === undefined) return undefined;
   const { code, message, starts, isDataGone = false } = found;
   const steps = [...found.steps, ...(starts === undefined ? [] : startSteps(facts, starts === true ? startStep(facts) : starts))];

@@ -67,8 +67,10 @@ export async function examineHost(
     if (statefulSetOfUrls(urls) !== undefined || !(await isAnyOnThisHost(urls, signal))) return reportOf([]);
     return isPod ? { causes: [], gaps: [POD_GAP] } : reportOf(all.length === 0 ? [await findUndefined(signal)] : []);
   }
+  // A learner cannot tell whether the voters are there, but their peer ports can.
+  const serving = view?.members.filter(({ reachable, learner }) => reachable && (view.quorum || !learner)) ?? [];
   const responds = ({ effective }: EtcdInstance): boolean =>
-    view?.members.some(({ reachable, peerUrls }) => reachable && peerUrls.some((url) => effective.peerUrls.includes(url))) === true;
+    serving.some(({ peerUrls }) => peerUrls.some((url) => effective.peerUrls.includes(url)));
   const down = members.filter((instance) => !responds(instance));
   if (down.length === 0) return reportOf([]);
   const { diagnoseHost } = await import('./diagnose.ts');
