@@ -20,6 +20,8 @@ export interface JournalHead {
     readonly localUrl: string;
     readonly clientUrl: string;
   };
+  /** The flags for the stores and the connection. Journals of 1.0.0 lack them. */
+  readonly flags?: readonly string[];
   /** `named` is quoted for a shell. */
   readonly rebuild?: { readonly named: string };
   readonly joining?: { readonly host: string };

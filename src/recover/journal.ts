@@ -28,6 +28,8 @@ interface JournalBase extends RunProgress {
   /** When it started, as in the names of the data that it moves aside. */
   readonly stamp: string;
   readonly member: LocalMember;
+  /** The flags for the stores and the connection, with which `doctor` completes the command that continues it. */
+  flags?: readonly string[] | undefined;
   /** The successions that were known when it started. */
   readonly earlier: readonly Succession[];
   /** The data that had been moved aside before it started. */

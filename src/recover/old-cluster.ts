@@ -20,7 +20,13 @@ import type { LocalMember } from './host/types.ts';
 
 const LIST_TIMEOUT_MS = 3_000;
 /** With these errors, a member says that it has no quorum, or does not serve at all. */
-const NO_QUORUM_CODES: ReadonlySet<string> = new Set(['no-quorum', 'login-needs-quorum', 'request-timed-out', 'timeout', 'unreachable']);
+export const NO_QUORUM_CODES: ReadonlySet<string> = new Set([
+  'no-quorum',
+  'login-needs-quorum',
+  'request-timed-out',
+  'timeout',
+  'unreachable',
+]);
 
 /** What the stores, or an earlier run, know about other recoveries. */
 export interface Recorded {

@@ -37,7 +37,6 @@ const NO_FAULT: ReadonlySet<FindingCode> = new Set([
   'unit-disabled',
   'force-new-cluster-set',
   'waiting-for-peers',
-  'etcd-unresponsive',
   'crashed',
 ] as const);
 

@@ -127,7 +127,7 @@ async function build(journal: RebuildJournal, request: SourceRequest, context: R
   const { revision, keyCount } = journal.restoreRecord;
   const kept = await listOldData(journal);
   return [
-    `built cluster ${journal.successor} at revision ${revision}, with ${keyCount} keys`,
+    `built cluster ${journal.successor} at revision ${revision}, with ${keyCount} ${keyCount === 1 ? 'key' : 'keys'}`,
     ...(kept.length === 0 ? [] : [`the old data is in ${kept.join(' and ')}`]),
     ...warnings.map((warning) => ({ warning })),
   ];

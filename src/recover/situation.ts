@@ -56,7 +56,10 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
   const sightings = (await probe.sight([])).filter((each) => each.clusterId === clusterId);
   const reported = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), 0n);
   const isOwnDisk = clusterId === member.identity?.clusterId;
-  const revision = (isOwnDisk || member.identity === undefined) && diskRevision > reported ? diskRevision : reported;
+  const localRevision = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision;
+  // The disk gives only an estimate, because some raft entries create no revision.
+  const isAhead = (isOwnDisk || member.identity === undefined) && localRevision === undefined && diskRevision > reported;
+  const revision = isAhead ? diskRevision : reported;
   const isSuperseded =
     backup !== undefined && clusterId !== undefined && supersededBy(successions, backup.manifest.clusterId) === clusterId;
   const isRestored =
@@ -80,13 +83,12 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
           isIntact: disk.log !== undefined && disk.warnings.length === 0,
           differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
         };
-  const localRevision = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision ?? 0n;
   return {
     ...(await probe.observe([current], reads, recorded)),
     stored,
     own,
     reported,
-    runsOnDeletedFiles: !member.hasData && localRevision > 1n,
+    runsOnDeletedFiles: !member.hasData && (localRevision ?? 0n) > 1n,
     hasAlarm: (quorum?.view.alarms.length ?? 0) > 0,
     member,
     probe,

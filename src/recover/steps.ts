@@ -1,5 +1,5 @@
 /** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
-import { errorDetails, ERRORS, WardenError } from '../errors.ts';
+import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { probePort } from '../etcd/cluster/port-state.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
@@ -85,22 +85,33 @@ export async function describeEtcdState({ localUrl }: LocalMember): Promise<stri
   return `etcd is ${(await probePort(localUrl, new AbortController().signal)) === 'open' ? 'running' : 'DOWN'} on this host`;
 }
 
-/** Says whether etcd is down on this host, and how to go on. Exit code 14 would promise that nothing was changed. */
-export async function withHostState(error: unknown, journal: SavedJournal, hasBegun: boolean): Promise<unknown> {
-  if (!(error instanceof Error)) return error;
-  const { code, hint } = errorDetails(error);
-  const isChanged = hasChangedHost(journal);
-  const state = `${await describeEtcdState(journal.member)}, ${isChanged ? 'where a recovery is unfinished' : 'and nothing was changed'}`;
+/** Its message says whether etcd is down. */
+export class HostStateError extends WardenError {}
+
+/**
+ * Says whether etcd is down on this host, and how to go on.
+ * @param journal undefined if no run is unfinished
+ * @param hasBegun this command has run a step, so exit code 14, which promises that nothing was changed, is wrong
+ */
+export async function withHostState(
+  error: unknown,
+  member: LocalMember,
+  journal: SavedJournal | undefined,
+  hasBegun: boolean,
+): Promise<HostStateError> {
+  const { code, message, hint } = errorDetails(error);
+  const isChanged = journal !== undefined && hasChangedHost(journal);
+  const state = `${await describeEtcdState(member)}, ${isChanged ? 'where a recovery is unfinished' : 'and nothing was changed'}`;
   const undo = '`etcd-warden recover --undo`';
   const ways =
-    journal.state === 'undoing'
+    journal?.state === 'undoing'
       ? `Run ${undo} again to continue`
       : `Run the same command again to continue, or ${undo} to go back${isChanged ? '' : ' on the hosts that have stopped'}`;
-  const advice = error instanceof Refusal ? [hint] : [code === 'interrupted' ? undefined : hint, ways];
+  const advice = error instanceof Refusal ? [hint] : [code === 'interrupted' ? undefined : hint, journal && ways];
   const isBrokenPromise = hasBegun && isChanged && ERRORS[code].exit === ERRORS.refused.exit;
-  return new WardenError(isBrokenPromise ? 'surprise' : code, `${error.message}; ${state}`, {
-    hint: advice.filter(Boolean).join('. '),
-    cause: error.cause,
+  return new HostStateError(isBrokenPromise ? 'surprise' : code, `${message}; ${state}`, {
+    hint: advice.filter(Boolean).join('. ') || undefined,
+    cause: asError(error).cause,
   });
 }
 

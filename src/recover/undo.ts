@@ -1,5 +1,5 @@
 /** Takes a recovery or a join back on this host. The new data is kept too. */
-import { asError } from '../errors.ts';
+import { asError, errorDetails } from '../errors.ts';
 import { accessOf, accessThrough } from '../etcd/client/access.ts';
 import { probePeers } from '../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
@@ -14,7 +14,7 @@ import { publishSuccessions } from '../succession/in-stores.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum } from './decide/gates.ts';
-import { majorityOf } from './decide/members.ts';
+import { isNamedIn, majorityOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder, type UndoStepName } from './decide/order.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
 import { putOldDataBack } from './host/old-data.ts';
@@ -22,7 +22,7 @@ import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, putFilesBack, type RebuildJournal, type SavedJournal } from './journal.ts';
-import { AddressProbe, listedOf, type Recorded } from './old-cluster.ts';
+import { AddressProbe, listedOf, NO_QUORUM_CODES, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
 import { hostWorkOf, type RecoveryStep, stepsOf, type StepWork } from './steps.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
@@ -45,7 +45,15 @@ export async function observeSuccessor(journal: SavedJournal, recorded: Recorded
   const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
   const onDisk = disk?.log !== undefined && hex(disk.log.clusterId) !== successor ? [] : (disk?.summary.members ?? []).map(listedFrom);
   const lists = [...(await Promise.all(responding.map((each) => probe.fetchMembers(each)))), onDisk];
-  const cluster = await probe.describe(successor, lists.find(({ length }) => length > 0) ?? []);
+  const described = await probe.describe(successor, lists.find(({ length }) => length > 0) ?? []);
+  // A host that was undone without a quorum is still listed, and its old member listens at the same address.
+  const members = await Promise.all(
+    described.members.map(async (each): Promise<OldMember> => {
+      const found = each.state === 'listens' ? await fetchPeerClusterId(each, member, context.signal) : undefined;
+      return found === undefined || found === successor ? each : { ...each, state: 'replaced' };
+    }),
+  );
+  const cluster = { ...described, members };
   return probe.observe([cluster], journal.mode === 'join' ? (await probe.readThrough(cluster)).reads : [], recorded);
 }
 
@@ -84,7 +92,7 @@ function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoSte
     'undo-stop-clients': host['stop-clients'],
     'undo-leave': {
       title: `remove ${member.name} from the new cluster`,
-      run: (_, context) => (journal.mode === 'join' ? leaveSuccessor(journal, request.cluster, context) : Promise.resolve([])),
+      run: (_, context) => (journal.mode === 'join' ? leaveSuccessor(journal, request, context) : Promise.resolve([])),
     },
     'undo-stop-etcd': host['stop-etcd'],
     'undo-restore': { title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
@@ -100,7 +108,7 @@ function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoSte
 /** The cluster shrinks with each host, so that it keeps its quorum until the last one. */
 async function leaveSuccessor(
   { member, joining, successor }: JoinJournal,
-  cluster: OldCluster | undefined,
+  { cluster, lost }: UndoRequest,
   context: RecoverContext,
 ): Promise<StepNote[]> {
   const responding = (cluster?.members ?? []).flatMap(({ state, clientUrls }) => (state === 'responds' ? clientUrls : []));
@@ -111,6 +119,7 @@ async function leaveSuccessor(
   const probe = (): ReturnType<typeof probeCluster> => probeCluster(access, { signal: context.signal, reads: true });
   let view = await probe().catch(asError);
   context.signal.throwIfAborted();
+  if (view instanceof Error && !NO_QUORUM_CODES.has(errorDetails(view).code) && !isNamedIn(lost, successor!)) throw view;
   if (view instanceof Error || hex(view.clusterId) !== successor || !view.quorum)
     return [{ warning: `${member.name} was not removed from cluster ${successor}, which has no quorum at ${access.endpoints.join(', ')}` }];
   const own = view.members.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url)));

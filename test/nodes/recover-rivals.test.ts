@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { Host, partition } from '../support/nodes/host.ts';
 import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
-import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
+import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
@@ -129,6 +129,51 @@ test('--undo does not end the quorum of the new cluster unless the missing host 
   expect(await recover(b, ['--undo'], { code: 14 })).toContain('would lose its quorum without this host');
   expect(await recover(b, ['--undo', '--lost', 'g1', '--dry-run'])).toContain('ENDS THE QUORUM');
   expect(await victim.read(c, 'key')).toBe('new');
+});
+
+test('with authentication, doctor names the missing peer, and --undo with a wrong password stops nothing', async () => {
+  const victim = await startVictim(site, ['j1', 'j2'], '3.6');
+  const [a, b] = victim.hosts;
+  const login = (file: string): string[] => ['--user', 'root', '--password-file', file];
+  for (const args of ['user add root:secret', 'user grant-role root root', 'auth enable']) await victim.etcd.etcdctl(a, ...args.split(' '));
+  for (const host of [a, b]) await host.sh('umask 077; echo secret >/run/right; echo other >/run/wrong');
+  await b.sh('systemctl stop etcd');
+  await until(async () => (await warden(a, ['doctor', ...login('/run/right')])).output.includes('waits for j2'), 'doctor named no peer');
+  await recover(a, login('/run/right'), { crashAt: 'recover-stop-etcd' });
+  expect((await warden(a, ['doctor'])).output).toContain('etcd-warden recover --user root --password-file /run/right');
+  await recover(a, login('/run/right'), { code: 3 });
+  await recover(b, ['--join', a.address, ...login('/run/right')]);
+  expect(await recover(b, ['--undo', ...login('/run/wrong')], { code: 1 })).toContain('rejected user root');
+  expect(await b.property('etcd', 'ActiveState')).toBe('active');
+});
+
+test('the first host can be undone after a joined one that had no quorum to leave with', async () => {
+  const victim = await startVictim(site, ['k1', 'k2', 'k3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await c.powerOff();
+  await b.sh('systemctl stop etcd');
+  await recover(a, ['--lost', 'k2,k3'], { code: 3 });
+  await recover(b, ['--join', a.address]);
+  await a.sh('systemctl stop etcd');
+  await recover(b, ['--undo', '--lost', 'k1']);
+  await recover(a, ['--undo'], { code: 3 });
+  await untilWritten(victim, b, 'the old cluster');
+});
+
+test('a learner whose only voter is off is diagnosed, and recovered only after a declaration', async () => {
+  const victim = await startVictim(site, ['l1'], '3.6');
+  const { etcd } = victim;
+  const [a, b] = [victim.hosts[0], await addHostWithProduct(site, 'l2')];
+  await etcd.prepare(b);
+  await etcd.etcdctl(a, 'put', 'key', 'precious');
+  await etcd.etcdctl(a, 'member', 'add', 'l2', '--learner', '--peer-urls', etcd.peerUrl(b));
+  const settings = `ETCD_INITIAL_CLUSTER=l1=${etcd.peerUrl(a)},l2=${etcd.peerUrl(b)}\nETCD_INITIAL_CLUSTER_STATE=existing\n`;
+  await b.sh(`printf '${settings}' >>/etc/default/etcd; systemctl enable --now etcd`);
+  await a.powerOff();
+  expect(await warden(b, ['doctor'])).toMatchObject({ code: 15, output: expect.stringContaining('waits for l1') });
+  expect(await recover(b, [], { code: 14 })).toContain('add --lost l1');
+  await recover(b, ['--lost', 'l1'], { code: 3 });
+  expect(await victim.read(b, 'key')).toBe('precious');
 });
 
 test('Ctrl-C says that etcd is down, and a hangup of the terminal does not end the recovery', async () => {

@@ -149,13 +149,14 @@ export async function perform<Journal extends SavedJournal>(
     journal.wasStopped = hasStoppedHost(call.journal);
     await retireJournal(call.journal);
   }
+  journal.flags ??= context.flagsFor?.('recover');
   // A log shows each finished step at once too, because the command may wait for other hosts.
   const progress: RecoverContext['progress'] = (event) => {
     if (event.finished !== true || output.live || options['quiet'] === true) context.progress(event);
     else output.err(render(event.message, output.errWidth));
   };
   const outcome = await runSteps(steps, journal, { ...context, progress }).catch(async (error: unknown) => {
-    throw await withHostState(error, journal, true);
+    throw await withHostState(error, journal.member, journal, true);
   });
   journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
   await saveJournal(journal);

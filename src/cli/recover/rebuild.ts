@@ -11,6 +11,7 @@ import { newJournal, type RebuildJournal } from '../../recover/journal.ts';
 import { checkEndpoint } from '../../recover/kubeadm/api-server.ts';
 import { cleanUpSteps, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import { type RebuildRequest, rebuildSteps } from '../../recover/rebuild.ts';
+import { refused } from '../../restore/errors.ts';
 import type { CommandResult } from '../command.ts';
 import { textOption } from '../options.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
@@ -79,6 +80,10 @@ export async function resume(
   const { clusters, running, undeclared, again } = decision;
   Object.assign(confirmed, { clusters, running });
   journal.done = journal.done.filter((name) => !again.includes(name));
+  const lacksStores = context.inputs.catalog === undefined;
+  const needsStores = 'id' in confirmed.source || (confirmed.source.kind === 'disk' && confirmed.source.onto !== undefined);
+  if (lacksStores && needsStores && !journal.done.includes('restore'))
+    throw refused('the source of this recovery is a backup, and no store can be read', 'name its store with --from');
   const isChecked = journal.mayHaveServed !== true && confirmed.controlPlane === undefined;
   const warnings = isChecked ? await checkHost(member, { joins: false, isResumed: true }, context) : [];
   const screen = { ...continuingScreen(call, decision, journal, rebuildSteps(member, confirmed, request, journal.done)), warnings };

@@ -18,7 +18,7 @@ import {
 } from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
 import { type PlanRequest, planRun } from '../../recover/plan.ts';
-import { withHostState } from '../../recover/steps.ts';
+import { HostStateError, withHostState } from '../../recover/steps.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
@@ -136,7 +136,11 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     // Units that stopped together with etcd are no longer active.
     const member = isUnfinished(journal) && found.dependents.length === 0 ? { ...found, dependents: journal!.member.dependents } : found;
     const controlPlane = needsControlPlane ? (own === newHost ? 'new' : 'unusable') : undefined;
-    return decideAndRun({ invocation, context: recovering, member, journal }, { instance, controlPlane });
+    return decideAndRun({ invocation, context: recovering, member, journal }, { instance, controlPlane }).catch(async (error: unknown) => {
+      const stopping = hasStoppedHost(journal) ? journal : undefined;
+      if (error instanceof HostStateError || (!signal.aborted && stopping === undefined)) throw error;
+      throw await withHostState(signal.aborted ? signal.reason : error, member, stopping, false);
+    });
   };
   return options['dryRun'] === true ? run() : withHostLock(own, run);
 }
@@ -149,10 +153,10 @@ async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanReques
   const request = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
   const survivors = request?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
   const command = { mode, named: namedSourceOf(invocation), joinHost, lost: listOption(invocation, 'lost'), survivors } as const;
-  const planning = planRun({ ...host, command, member, journal, rebuild: request, degraded: options['degraded'] === true }, context);
-  const { plan, findings } = await planning.catch(async (error: unknown) => {
-    throw journal !== undefined && hasStoppedHost(journal) ? await withHostState(error, journal, false) : error;
-  });
+  const { plan, findings } = await planRun(
+    { ...host, command, member, journal, rebuild: request, degraded: options['degraded'] === true },
+    context,
+  );
   const call: Call = { ...given, findings };
   if (plan.action === 'undo') return undo(call, plan);
   if (plan.action === 'join') return join(call, plan, joinHost);

@@ -1,5 +1,5 @@
 /** Confirms and runs the repair of this host's member, in a cluster that has a quorum. */
-import { errorDetails, WardenError } from '../../errors.ts';
+import { errorDetails } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -8,7 +8,7 @@ import type { RepairDecision } from '../../recover/decide/types.ts';
 import { checkHost } from '../../recover/host/local-member.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import { retireJournal } from '../../recover/journal.ts';
-import { describeEtcdState, despiteHangup } from '../../recover/steps.ts';
+import { describeEtcdState, despiteHangup, HostStateError } from '../../recover/steps.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
 import { printNote } from '../output/terminal.ts';
@@ -36,7 +36,7 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
       return despiteHangup(() => task.run(events), context.signal).catch(async (error: unknown) => {
         // A member that was removed cannot return, so a repair has no undo.
         const { code, message, hint = 'run the same command again to continue' } = errorDetails(error);
-        throw new WardenError(code, `${message}; ${await describeEtcdState(member)}`, { hint, cause: error });
+        throw new HostStateError(code, `${message}; ${await describeEtcdState(member)}`, { hint, cause: error });
       });
     },
   };

@@ -29,13 +29,18 @@ export function unfinishedFinding(journal: OpenJournal): Finding {
   };
 }
 
-function waysOut({ state, rebuild, joining }: OpenJournal): Step[] {
+function waysOut({ state, rebuild, joining, flags = [] }: OpenJournal): Step[] {
+  const undo = command('etcd-warden', 'recover', '--undo', ...flags);
   const answer = 'what is left to do, then a question';
-  if (state === 'undoing') return [{ title: 'finish the undo', commands: [UNDO], answer }];
-  const same = [command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])), rebuild?.named];
+  if (state === 'undoing') return [{ title: 'finish the undo', commands: [undo], answer }];
+  const same = [
+    command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])),
+    rebuild?.named,
+    command(...flags),
+  ];
   return [
-    { title: 'continue the recovery', commands: [same.join(' ').trim()], answer },
-    { title: 'or take it back, which restores the old data and settings', commands: [UNDO], decision: true },
+    { title: 'continue the recovery', commands: [same.filter(Boolean).join(' ')], answer },
+    { title: 'or take it back, which restores the old data and settings', commands: [undo], decision: true },
   ];
 }
 

@@ -339,6 +339,11 @@ describe('--undo', () => {
       { action: 'undo', endsQuorum: true },
       { ...joined(['self', 'responds', 'unknown']), command: { ...command, lost: ['n3'] } },
     ],
+    [
+      'a joined host with a wrong password',
+      { rule: 'quorum-unknown' },
+      joined(['self', 'listens'], [{ member: 'n1', outcome: 'unknown', reason: 'login failed' }]),
+    ],
     ['a joined host without a quorum', { action: 'undo', endsQuorum: false }, joined(LOST_TWO, [])],
     [
       'the first host before the others',

@@ -1,7 +1,7 @@
 /** Decides `recover --undo`. */
 import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
-import { isDeclared, isRunning, isUnreachable, locationOf, majorityOf, mustBeDeclared, quorumOf } from './members.ts';
+import { isDeclared, isNamedIn, isRunning, isUnreachable, locationOf, majorityOf, mustBeDeclared, quorumOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { Facts, Gather, NothingToDo, Observation, PastRebuild, UndoDecision } from './types.ts';
 
@@ -48,7 +48,15 @@ function decideLeave(observed: Observation, lost: readonly string[]): Refusal | 
   const [cluster] = observed.clusters;
   const isVoter = cluster!.members.some(({ state, learner }) => state === 'self' && !learner);
   const staying = cluster!.members.filter(({ state, learner }) => state !== 'self' && !learner);
-  const mayHaveQuorum = quorumOf(observed, []).state !== 'no';
+  const quorum = quorumOf(observed, []);
+  // A member that stops without having left counts against the quorum of the others.
+  if (quorum.state === 'unknown' && !isNamedIn(lost, cluster!.clusterId!))
+    return new Refusal(
+      'quorum-unknown',
+      `this host cannot leave cluster ${cluster!.clusterId}, because ${quorum.read.member} cannot be read: ${quorum.read.reason}`,
+      `${quorum.read.hint ?? 'check the certificates and --user'}. To stop this member even if that ends the quorum, add --lost ${cluster!.clusterId}`,
+    );
+  const mayHaveQuorum = quorum.state !== 'no';
   const endsQuorum = isVoter && mayHaveQuorum && staying.filter(isRunning).length < majorityOf(staying);
   const off = staying.filter(isUnreachable);
   if (!endsQuorum || off.every((member) => isDeclared(member, lost))) return { ...UNDO, cluster, endsQuorum };
