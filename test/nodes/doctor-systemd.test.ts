@@ -255,6 +255,13 @@ test('a user without root is told what could not be seen', async () => {
   await m1.sh(`chown -R etcd: ${DATA}; ${START}`);
 });
 
+test('a pod names no cause, because it cannot see whether etcd runs', async () => {
+  await m1.sh('systemctl stop etcd');
+  const { output } = await warden(m1, ['doctor'], { env: { KUBERNETES_SERVICE_HOST: '127.0.0.1' } });
+  expect(output).toContain("unknown host: this pod cannot see the node's processes");
+  await m1.sh(START);
+});
+
 test('with the endpoints of all members, the cause still comes first, and the examination changes nothing', async () => {
   const list = `find ${DATA} -printf '%p %s %T@ %C@\\n'`;
   const before = await m1.sh(`systemctl stop etcd; ${list}`);
