@@ -71,3 +71,14 @@ test('a page whose last element was cleared keeps its other records', async () =
     holes: [{ from: 3n, to: 4n }],
   });
 });
+
+test('the estimate of a hole counts records, also if they share one revision', async () => {
+  const record = { createRevision: 2n, modRevision: 2n, version: 1n, value: Buffer.alloc(250, 'v'), lease: 0n, unknown: [] };
+  const entries = Array.from({ length: 12 }, (_, i) => {
+    const value = encodeKeyValue({ ...record, key: Buffer.from(`key-${i}`) });
+    return [encodeRevision({ main: 2n, sub: BigInt(i), tombstone: false }), value] as const;
+  });
+  const file = boltFile({ key: entries }, { fanout: 3 });
+  zero(file, leavesOf(file, file.bucketRoots.get('key')!)[1]!);
+  expect((await read(file)).holes).toEqual([{ from: 2n, to: 2n, records: 3 }]);
+});

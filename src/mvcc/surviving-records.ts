@@ -74,6 +74,7 @@ class HoleFinder {
   #open: OpenHole | undefined;
   #last = { main: 1n, sub: 0n };
   #seen = { leaves: 0, records: 0, depth: 0 };
+  #revisions = 0;
 
   constructor(rules: SurvivalRules) {
     this.#rules = rules;
@@ -99,7 +100,8 @@ class HoleFinder {
     const { leaves, records, depth: leafDepth } = this.#seen;
     return this.#holes.map(({ from, to, depths, dropped }) => {
       const lostLeaves = depths.reduce((sum, depth) => sum + CHILDREN_PER_BRANCH ** Math.max(0, leafDepth - depth), 0);
-      const span = to === undefined ? Infinity : Number(to - from) + 1;
+      // A transaction writes several records in one revision.
+      const span = to === undefined ? Infinity : Math.ceil(((Number(to - from) + 1) * records) / Math.max(1, this.#revisions));
       const estimate = depths.length + dropped === 0 ? span : dropped + Math.ceil((lostLeaves * records) / Math.max(1, leaves));
       return { from, to, records: Math.min(span, estimate) };
     });
@@ -111,6 +113,7 @@ class HoleFinder {
     const isNext = sub === 0n ? main === last.main + 1n || main === compactRevision + 1n : main === last.main && sub === last.sub + 1n;
     // An old version of a page fits its parent, but lacks the records that were added later.
     if (main > compactRevision && !isNext) this.#openHole(last.main);
+    if (main !== last.main) this.#revisions += 1;
     this.#last = { main, sub };
     if (isWrong) this.#openHole(main).dropped += 1;
     else if (this.#open !== undefined) {
