@@ -115,17 +115,12 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   const doubts = ranked.sources
     .filter((each) => !isUnreadable(each))
     .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
-  const isDamaged = situation.disk === undefined && ranked.sources.some(isUnreadable);
-  throw new WardenError(
-    failure?.code ?? (isDamaged ? 'bolt-damaged' : 'nothing-found'),
-    ['no usable data was found', ...skipped, ...doubts].join('; '),
-    {
-      hint:
-        context.inputs.catalog === undefined
-          ? 'name the store of the backups with --from, or run this on a host that still has its data'
-          : 'name a backup from `etcd-warden list`, or a snapshot file',
-    },
-  );
+  throw new WardenError(failure?.code ?? 'nothing-found', ['no usable data was found', ...skipped, ...doubts].join('; '), {
+    hint:
+      context.inputs.catalog === undefined
+        ? 'name the store of the backups with --from, or run this on a host that still has its data'
+        : 'name a backup from `etcd-warden list`, or a snapshot file',
+  });
 }
 
 async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
