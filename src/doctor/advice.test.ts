@@ -243,6 +243,10 @@ describe('members with different data', () => {
     expect(steps.filter((step) => step.includes('member replace'))).toEqual([]);
   });
 
+  test('an only member has nothing to be compared with, so the operator chooses between a backup and its data', () => {
+    expect(stepLines({ view: clusterViewOf([memberView(2n)], { alarms }) }).join('\n')).toMatch(/recover --latest.*or disarm CORRUPT/s);
+  });
+
   test('the alarm of a removed member remains, and only an operator can decide whether the data is correct', () => {
     expect(stepLines({ view: clusterViewOf([memberView(1n), memberView(3n)], { alarms }) })[0]).toMatch(
       /^! disarm CORRUPT, if all hashes agree.*alarm disarm$/s,

@@ -19,6 +19,12 @@ export const dataSteps: Adviser = ({ code, measured }, facts) => {
   if (alarmedIds.length > 0 && (kind === 'equal' || isGone)) return [disarmStep(facts)];
   if (kind === 'equal') return code === 'members-disagree' ? [compareStep(facts)] : [];
   const title = 'find the member with the wrong data';
+  // An only member has no other data to be compared with.
+  if (view.members.length === 1 && alarmedIds.length > 0)
+    return [
+      { title: 'go back to the newest backup', why, commands: [warden('recover', '--latest')], decision: true },
+      { ...disarmStep(facts), title: 'or disarm CORRUPT, if you know that the data is correct', why: undefined },
+    ];
   if (facts.hashes === undefined)
     return [{ title, why, commands: [warden('doctor')], answer: 'the wrong member, and the command that replaces it' }];
   return [
