@@ -58,6 +58,11 @@ describe('the chart in control-plane mode', () => {
     expect(await cluster.paste(warden(`get ${id} node/n3 --yaml`))).toContain('kubernetes.io/hostname: n3');
   });
 
+  test("sees the free disk space of its own node's member", async () => {
+    const { stdout } = await cluster.workstation.attempt(warden('defrag --all --dry-run --json'));
+    expect(stdout.match(/n\d has [\d.]+ \w+ free on its disk/g), stdout).toHaveLength(1);
+  });
+
   test('has one active daemon, and another one takes over when its pod is deleted', async () => {
     const activeNode = (status: Status): string | undefined => /\bn[123]\b/.exec(status.work?.elected ?? '')?.[0];
     const first = activeNode(await statusWhen((status) => activeNode(status) !== undefined));

@@ -24,6 +24,11 @@ test('a new cluster takes one backup, without a warning', async () => {
   expect(lines.filter((line) => /"level":"(?:warn|error)"/.test(line))).toEqual([]);
 });
 
+test('a pod sees the free disk space of all members', async () => {
+  const { stdout } = await cluster.workstation.attempt(release.warden('etcd-0', 'defrag --all --dry-run --json'));
+  expect(stdout.match(/etcd-\d has [\d.]+ \w+ free on its disk/g), stdout).toHaveLength(3);
+});
+
 test('doctor names a lost PVC, and its commands bring the member back without restarting another pod', async () => {
   await cluster.paste(release.etcdctl('etcd-0', 'put key value'));
   const others = await release.incarnations('etcd-0', 'etcd-2');
