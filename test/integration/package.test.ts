@@ -238,7 +238,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     const commandNames = COMMANDS.filter(({ hidden }) => hidden !== true).map(({ name }) => name);
     expect([...page.matchAll(/^\.SS ([\w\\-]+)/gm)].map(([, name]) => name!.replaceAll('\\', ''))).toEqual(commandNames);
     expect((await complete('etcd-warden', '')).trim().split(' ')).toEqual(commandNames);
-    expect(await complete('etcd-warden', 'member', 're')).toBe('remove replace\n');
+    expect(await complete('etcd-warden', 'member', 're')).toBe('remove replace restart\n');
     expect(await complete('etcd-warden', 'restore', '--prev')).toBe('--preview\n');
   });
 
