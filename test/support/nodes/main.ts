@@ -1,7 +1,7 @@
 /** `npm run nodes`: keeps a cluster running for development. */
 import { spawnSync } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { Cluster } from './cluster.ts';
 import { Host } from './host.ts';
 import { startNetwork } from './network.ts';
@@ -31,6 +31,7 @@ const VERBS: Readonly<Record<string, () => Promise<void>>> = {
     const setup = spawnSync(process.execPath, [join(import.meta.dirname, '../../../tools/setup.cjs'), 'nodes'], { stdio: 'inherit' });
     if (setup.status !== 0) throw new Error('setup failed');
     const network = await startNetwork({ keep: true });
+    mkdirSync(dirname(KEPT_FILE), { recursive: true });
     writeFileSync(KEPT_FILE, String(network.pid));
     await new Cluster(network).prepare();
   },

@@ -1,15 +1,14 @@
 /** The cluster that all test files of a run share, or that `npm run nodes -- start` keeps between runs. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { cacheFolder } from '../../../tools/setup/find.cjs';
 import { MODES } from '../../../tools/setup/table.cjs';
 import { run } from '../processes.ts';
 import { S3 } from './services.ts';
 import { Cluster } from './cluster.ts';
 import { isNetwork, Network } from './network.ts';
 
-/** Has the PID of the kept network. All checkouts of a user share it. */
-export const KEPT_FILE = join(cacheFolder(), 'nodes.pid');
+/** Has the PID of the kept network. Each checkout has its own. */
+export const KEPT_FILE = join(import.meta.dirname, '../../../.tmp/nodes.pid');
 /** The global setup passes the PID of the network to the test files in this variable. */
 export const NETWORK_VARIABLE = 'ETCD_WARDEN_TEST_NETWORK';
 /** Points the store of the chart's examples at the S3 server. */
