@@ -296,6 +296,8 @@ describe('a fake member with an injected fault', () => {
 
   test('a member whose snapshot is older than the revision it reported earlier is also skipped', async () => {
     first.revision = 7n;
+    // At the index of the other member, a higher revision would mean that they have diverged.
+    first.status = { ...first.status, raftIndex: 16n, raftAppliedIndex: 16n };
     first.snapshot = healthy;
     const alone = subjectOf({ endpoints: [first.endpoint] }, { discover: false });
     await expect(alone.backup()).rejects.toMatchObject({
