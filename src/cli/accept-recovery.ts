@@ -14,8 +14,8 @@ import { successionVerdictOf, withWinner } from '../succession/verdict.ts';
 import { acceptSize } from '../succession/voters.ts';
 import { command } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
+import type { CLUSTER_ID, REASON } from './flags.ts';
 import { factResult } from './facts.ts';
-import { textOption } from './options.ts';
 import { resolveCluster } from './selection.ts';
 import { credentialsOf } from '../etcd/client/credentials.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
@@ -45,11 +45,14 @@ export async function acceptVoters({ context }: Invocation, settings: ClusterCon
  * contested recovery was usually cut off from the others.
  * @returns undefined if there is nothing to choose
  */
-export async function chooseCluster(invocation: Invocation, settings: ClusterConfig): Promise<CommandResult | undefined> {
+export async function chooseCluster(
+  invocation: Invocation<[typeof CLUSTER_ID, typeof REASON]>,
+  settings: ClusterConfig,
+): Promise<CommandResult | undefined> {
   const { loaded, context } = invocation;
   const { signal, logger } = context;
   const { keyPrefix } = settings;
-  const given = textOption(invocation, 'clusterId');
+  const given = invocation.options.clusterId;
   const access = accessOf(settings);
   const view = await probeCluster(access, { signal: AbortSignal.any([signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]), logger }).catch(
     asError,
@@ -64,7 +67,7 @@ export async function chooseCluster(invocation: Invocation, settings: ClusterCon
     const known = state === undefined || state.records.length === 0 ? stored : state.records;
     const winner = given === undefined ? state && runningChoice(state, access) : namedChoice(given, clusterIdsIn(known));
     if (winner === undefined) return undefined;
-    const records = withWinner(known, winner, context.now(), textOption(invocation, 'reason'));
+    const records = withWinner(known, winner, context.now(), invocation.options.reason);
     const instead = supersededBy(records, winner);
     if (instead !== undefined)
       throw new WardenError('refused', `the recovery that created cluster ${winner} was undone`, {

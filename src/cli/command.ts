@@ -1,6 +1,7 @@
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { Use } from '../config/options/option.ts';
 import type { JobContext } from '../context.ts';
+import type { Flags, ParsedFlags } from './options.ts';
 import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
 
@@ -8,7 +9,7 @@ import type { Text } from './output/text.ts';
  * The help, flags and implementation of a command. Its module must load quickly, because `--help` loads it too, so
  * `run` imports the implementation lazily.
  */
-export interface CommandDefinition {
+export interface CommandDefinition<Own extends Flags = Flags> {
   /** Paragraphs, separated by line breaks. */
   readonly description: string;
   /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
@@ -16,21 +17,20 @@ export interface CommandDefinition {
   readonly examples: readonly (readonly [command: string, comment: string])[];
   /** The allowed values of the first argument. */
   readonly choices?: readonly string[];
-  /** Flags in commander's notation. A `repeatable` flag can be given several times, and its values form a list. */
-  readonly options?: readonly (readonly [flags: string, description: string, repeatable?: 'repeatable'])[];
+  readonly options?: Own;
   /** The configuration flags that the help shows. All other configuration flags work too. */
   readonly shows?: readonly string[];
   /** The configuration sections whose files and secrets must exist. Default: all. */
   readonly uses?: readonly Use[];
   /** Whether this invocation connects to the default cluster. Default: if the command uses `etcd`. */
-  readonly connects?: (args: readonly string[], options: Invocation['options']) => boolean;
+  connects?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Maintenance flags override the configuration file. */
   readonly maintenanceFlags?: true;
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
   readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly changes?: true;
-  run(invocation: Invocation): Promise<CommandResult>;
+  run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** With any of these flags, the configuration is not loaded, so an invalid one does not matter. */
   readonly needsNoConfigWith?: readonly string[];
   /** The command gets an empty configuration, and reads the flags and the environment itself. */
@@ -39,9 +39,17 @@ export interface CommandDefinition {
   readonly withoutConfig?: Readonly<Record<string, () => Promise<CommandResult>>>;
 }
 
-export interface Invocation {
+/** Infers the type of `options` in `run` and `connects` from the command's flags. */
+export function defineCommand<const Own extends Flags = []>(definition: CommandDefinition<Own>): CommandDefinition {
+  return definition;
+}
+
+/** `Own` lists the flags that the code reads, besides those of every command. */
+export type Invocation<Own extends Flags = []> = InvocationWith<ParsedFlags<Own>>;
+
+interface InvocationWith<Options> {
   readonly arguments: readonly string[];
-  readonly options: Readonly<Record<string, unknown>>;
+  readonly options: Options;
   readonly loaded: LoadedConfig;
   /** Loads the configuration with its stores, for a command that works without them. Returns undefined if that fails. */
   readonly loadWithStores?: () => LoadedConfig | undefined;

@@ -41,6 +41,9 @@ export const SALVAGE = [
 ] as const;
 /** Exempts one backup from `signing.trusted`. */
 export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this ID even though no trusted key has signed it'] as const;
+export const ACCEPT_CLUSTER = ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'] as const;
+export const REASON = ['--reason <text>', 'the reason, which the stores record'] as const;
+export const CLUSTER_ID = ['--cluster-id <id>', 'after a recovery: the cluster to keep, even if it is superseded'] as const;
 export const SHOW_SECRETS = ['--show-secrets', 'do not mask secrets'] as const;
 
 /** These flags select Kubernetes objects as kubectl does. */

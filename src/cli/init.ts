@@ -7,16 +7,17 @@ import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
+import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { backupText, exitCodeOf } from './commands/backups/backup.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { count, indented, labelled, render, verbatim, type Text } from './output/text.ts';
 
-export async function init(invocation: Invocation): Promise<CommandResult> {
+export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
-  const dryRun = options['dryRun'] === true;
+  const dryRun = options.dryRun === true;
   if (!dryRun && process.geteuid?.() !== 0)
     throw new WardenError('refused', 'init writes to /etc, which needs root', { hint: 'run it with `sudo --preserve-env`' });
-  const ask = options['yes'] === true || json ? undefined : terminalQuestion(context.signal);
+  const ask = options.yes === true || json ? undefined : terminalQuestion(context.signal);
   const plan = await planInit({ flags: options, env: process.env, ask }, context);
   if (dryRun)
     return {
@@ -32,7 +33,7 @@ export async function init(invocation: Invocation): Promise<CommandResult> {
     };
   if (ask !== undefined) output.err(render([etcdText(plan), changesText(plan, 'will'), labelled('warning', plan.warnings)], output.width));
   await confirm(invocation, 'set up this host', 'Set up this host and take the first backup?');
-  const { backup, warnings } = await applyInit(plan, options['acceptCluster'] === true, context);
+  const { backup, warnings } = await applyInit(plan, options.acceptCluster === true, context);
   return {
     exitCode: exitCodeOf(backup, undefined),
     json: { ...planJson(plan), dryRun, backup, warnings: [...plan.warnings, ...warnings] },

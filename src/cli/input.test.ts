@@ -5,9 +5,9 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { explainLog } from './doctor/log.ts';
 import { readStatefulSet } from './restore/statefulset.ts';
-import type { Invocation } from './command.ts';
+import type { RestoreInvocation } from './restore/flags.ts';
 
-test.each<readonly [command: string, read: (invocation: Invocation) => Promise<unknown>]>([
+test.each<readonly [command: string, read: (invocation: RestoreInvocation) => Promise<unknown>]>([
   ['doctor --log -', (invocation) => explainLog('-', invocation)],
   ['restore --plan --manifest -', readStatefulSet],
 ])('Ctrl-C interrupts `%s` while it waits for input from a pipe', async (_, read) => {

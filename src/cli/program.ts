@@ -74,7 +74,11 @@ async function addFlagsAndHelp(command: Command, definition: CommandDefinition, 
     if (repeatable) option.argParser((value: string, previous: readonly string[] | undefined) => [...(previous ?? []), value]);
     command.addOption(shown ? option : option.hideHelp());
   };
-  for (const [flags, description, repeatable] of definition.options ?? []) add(flags, description, repeatable !== undefined);
+  for (const entry of definition.options ?? []) {
+    if (typeof entry === 'string') command.optionsGroup(entry);
+    else add(entry[0], entry[1], entry[2] !== undefined);
+  }
+  command.optionsGroup('Options:');
   add('--json', 'print one JSON document (docs/json.md)', false);
   add('--quiet', 'do not print progress', false);
   const { flagOptions } = await import('../config/options/flags.ts');

@@ -71,7 +71,7 @@ describe('the commands of a plan', () => {
 describe('docs/restore.md and docs/platforms.md', () => {
   test('mention only flags that exist', async () => {
     const definitions = await Promise.all(COMMANDS.map(async ({ load }) => (await load()).definition));
-    const own = new Set(definitions.flatMap(({ options = [] }) => options.flatMap(([flags]) => flags.match(/--[a-z-]+/gu) ?? [])));
+    const own = new Set(definitions.flatMap(({ options = [] }) => options.flatMap((flag) => flag[0]?.match(/--[a-z-]+/gu) ?? [])));
     const options = Object.values(OPTIONS).flatMap((all) =>
       all.flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`, `--no-${flag}`])),
     );

@@ -92,7 +92,7 @@ test("a command's own flag does not set the configuration option of the same nam
   );
   const given: unknown[] = [];
   const run = vi.spyOn(defrag, 'run').mockImplementation(({ loaded, options }) => {
-    given.push([options['member'], Object.values(loaded.config.clusters)[0]!.member]);
+    given.push([(options as Record<string, unknown>)['member'], Object.values(loaded.config.clusters)[0]!.member]);
     return Promise.resolve({});
   });
   try {

@@ -108,7 +108,7 @@ function adviceFor({ code, message }: CommanderError, argv: readonly string[]): 
 
 /** A command's own flag, such as `defrag --member`, can have the same name as a configuration option. */
 function withoutOwnFlags({ options: own = [] }: NamedCommand, options: Options): Options {
-  const names = new Set(own.map(([flags]) => new Option(flags).attributeName()));
+  const names = new Set(own.flatMap((flag) => (typeof flag === 'string' ? [] : new Option(flag[0]).attributeName())));
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.has(name)));
 }
 

@@ -8,8 +8,8 @@ import { usageError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { textOption } from './options.ts';
 import type { CommandResult, Invocation } from './command.ts';
+import type { ACCEPT_UNSIGNED, FROM_STORE } from './flags.ts';
 
 /** Returns the cluster for a command that connects to etcd. */
 export function chosenCluster(loaded: LoadedConfig): string {
@@ -86,8 +86,11 @@ export async function withCatalog(
  * Returns the backup that --accept-unsigned exempts.
  * @throws WardenError `usage` without an ID, because `latest` could be any backup
  */
-export function exemptedBackup({ options, arguments: [reference = ''] }: Pick<Invocation, 'options' | 'arguments'>): readonly string[] {
-  if (options['acceptUnsigned'] !== true) return [];
+export function exemptedBackup({
+  options,
+  arguments: [reference = ''],
+}: Pick<Invocation<[typeof ACCEPT_UNSIGNED]>, 'options' | 'arguments'>): readonly string[] {
+  if (options.acceptUnsigned !== true) return [];
   if (isIdPrefix(reference)) return [reference];
   throw usageError(
     '--accept-unsigned needs the ID of a specific backup',
@@ -120,8 +123,8 @@ export async function withCopyStores(
  * Returns the store selected by `--store`, or all stores.
  * @throws WardenError `usage` for an unknown name
  */
-export function storesNamed(invocation: Pick<Invocation, 'options'>, stores: readonly Store[]): readonly Store[] {
-  const wanted = textOption(invocation, 'store');
+export function storesNamed(invocation: Pick<Invocation<[typeof FROM_STORE]>, 'options'>, stores: readonly Store[]): readonly Store[] {
+  const wanted = invocation.options.store;
   const found = stores.filter(({ name }) => wanted === undefined || name === wanted);
   if (found.length > 0) return found;
   throw usageError(`there is no store named ${wanted}`, `use one of: ${stores.map(({ name }) => name).join(', ')}`);

@@ -5,23 +5,23 @@ import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
 import { ERRORS } from '../../errors.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { textOption } from '../options.ts';
 import { chosenCluster } from '../selection.ts';
 import { withWarnings } from '../output/json.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { DoctorInvocation } from './flags.ts';
 import { doctorRunJson, doctorRunText } from './text.ts';
 
-export async function doctor(invocation: Invocation): Promise<CommandResult> {
+export async function doctor(invocation: DoctorInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
-  const log = textOption(invocation, 'log');
+  const { log } = options;
   if (log !== undefined) return (await import('./log.ts')).explainLog(log, invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
-  const upgradeTo = textOption(invocation, 'upgrade');
+  const upgradeTo = options.upgrade;
   // Validates the version first, so that a typo does not cost a full doctor run.
   if (upgradeTo !== undefined) parseTarget(upgradeTo);
   const doctorRun = await runDoctor(cluster, { by: 'operator', checks: CHECKS, upgradeTo }, context);
   const verdict = worst(doctorRun.checks.map((check) => check.verdict));
-  const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
+  const fails = verdict === 'bad' || (options.strict === true && verdict !== 'ok');
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), loaded.warnings),

@@ -17,7 +17,8 @@ import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, times, type Text } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -27,10 +28,10 @@ const RECENT_ELECTIONS = 20;
 
 export async function explainLog(
   file: string,
-  invocation: Pick<Invocation, 'context' | 'options' | 'loadWithStores'>,
+  invocation: Pick<DoctorInvocation, 'context' | 'options' | 'loadWithStores'>,
 ): Promise<CommandResult> {
   const { context, options } = invocation;
-  if (options['upgrade'] !== undefined) throw usageError('--upgrade does not work with --log', 'run them as separate commands');
+  if (options.upgrade !== undefined) throw usageError('--upgrade does not work with --log', 'run them as separate commands');
   const { signal, now, progress } = context;
   const { input, size } = openInput(file);
   // A pipe can block for a long time.
@@ -56,7 +57,7 @@ export async function explainLog(
       : read.findings;
     const report = { ...read, findings: findings.map((finding) => withCompletedCommands(finding, context)) };
     const { verdict } = report;
-    const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
+    const fails = verdict === 'bad' || (options.strict === true && verdict !== 'ok');
     return { exitCode: fails ? ERRORS.sick.exit : 0, json: logJson(report), text: logText(report) };
   } catch (error) {
     const { code, syscall } = error as NodeJS.ErrnoException;

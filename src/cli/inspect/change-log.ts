@@ -12,11 +12,11 @@ import { findApiServers } from '../../inspect/objects/registry.ts';
 import { Registries } from '../../writers/registries.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
-import { textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { storesNamed, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { ChangesInvocation } from './flags.ts';
 import { resolveRanges, type Target } from './objects.ts';
 import { keyJson, type Sources, withSnapshot } from './shared.ts';
 
@@ -40,7 +40,7 @@ export interface ChangeQuery {
  * @throws WardenError `nothing-found` if there is no change log
  */
 export async function withChangeLog(
-  invocation: Invocation,
+  invocation: ChangesInvocation,
   { target, sinceMs }: ChangeQuery,
   work: (open: () => Promise<ChangeLogSelection>) => Promise<CommandResult>,
 ): Promise<CommandResult> {
@@ -101,7 +101,7 @@ function gapText({ after, before, reason }: Gap): string {
  * Uses the newest backup to determine the keys under which objects of this kind are stored. The change log can also
  * have API servers that the backup lacks, because they were deleted before it or created after it.
  */
-async function resolveObjectMatcher(invocation: Invocation, sources: Sources, target: Target): Promise<Matcher> {
+async function resolveObjectMatcher(invocation: ChangesInvocation, sources: Sources, target: Target): Promise<Matcher> {
   const { signal } = invocation.context;
   return withSnapshot(invocation, sources, 'latest', async ({ directory, held, snapshot }) => {
     directory.expect?.({});
@@ -127,8 +127,8 @@ async function resolveObjectMatcher(invocation: Invocation, sources: Sources, ta
 type Matcher = (record: { readonly key: Buffer; readonly value: Buffer }) => boolean;
 
 /** Parses `--since`, which is a time or a duration before now. */
-export function sinceOption(invocation: Invocation): number | undefined {
-  const text = textOption(invocation, 'since');
+export function sinceOption(invocation: ChangesInvocation): number | undefined {
+  const text = invocation.options.since;
   if (text === undefined) return undefined;
   const nowMs = invocation.context.now().getTime();
   const agoMs = parseDuration(text);

@@ -7,14 +7,15 @@ import type { Column } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { count, labelled } from '../output/text.ts';
 import { chosenCluster, hasStores } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { ChangesInvocation } from './flags.ts';
 import { writersResult } from './origins.ts';
 import { isoTime, type ChangeLogSelection, type ChangeQuery, withChangeLog } from './change-log.ts';
 import { type SummaryOptions, summaryOptions } from './summary-options.ts';
 
-export async function changesSummary(invocation: Invocation, wanted: ChangeQuery): Promise<CommandResult> {
+export async function changesSummary(invocation: ChangesInvocation, wanted: ChangeQuery): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
-  if (invocation.options['values'] === true) throw usageError('--values shows individual changes, so it cannot be used with --summary');
+  if (invocation.options.values === true) throw usageError('--values shows individual changes, so it cannot be used with --summary');
   const options = summaryOptions(invocation);
   let hasChangeLog = false;
   let missing = new WardenError('nothing-found', 'no store was given, so there is no change log');
@@ -44,7 +45,7 @@ export async function changesSummary(invocation: Invocation, wanted: ChangeQuery
 }
 
 async function summarizeChangeLog(
-  { context }: Invocation,
+  { context }: ChangesInvocation,
   { head, gaps, read }: ChangeLogSelection,
   { limit, depth, separator }: SummaryOptions,
 ): Promise<CommandResult> {

@@ -7,7 +7,8 @@ import { nullable, printJsonList } from '../output/json.ts';
 import { type Column, printTable } from '../output/table.ts';
 import { type Output, printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { ChangesInvocation } from './flags.ts';
 import { targetOf } from './objects.ts';
 import { isoTime, sinceOption, withChangeLog } from './change-log.ts';
 import { keyJson, leaseJson } from './shared.ts';
@@ -15,12 +16,12 @@ import { requireSummary } from './summary-options.ts';
 
 const PREVIEW_CHARACTERS = 60;
 
-export async function changes(invocation: Invocation): Promise<CommandResult> {
+export async function changes(invocation: ChangesInvocation): Promise<CommandResult> {
   const { arguments: args, options, output, json } = invocation;
   const target = targetOf(invocation, args);
   const { key: prefix = Buffer.alloc(0) } = target;
   const wanted = { target, sinceMs: sinceOption(invocation) };
-  if (options['summary'] === true) return (await import('./changes-summary.ts')).changesSummary(invocation, wanted);
+  if (options.summary === true) return (await import('./changes-summary.ts')).changesSummary(invocation, wanted);
   requireSummary(invocation, ['limit']);
   return withChangeLog(invocation, wanted, async (open) => {
     const { head, segments, gaps, read } = await open();
@@ -38,7 +39,7 @@ export async function changes(invocation: Invocation): Promise<CommandResult> {
       return { exitCode };
     }
     const newest = segments.reduce((most, { last }) => (last > most ? last : most), 0n);
-    await printTable(columnsFor(newest, options['values'] === true), rows(), output);
+    await printTable(columnsFor(newest, options.values === true), rows(), output);
     const scope = target.certain || prefix.length === 0 ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
     printNote(output, `${count(found, 'change')}${scope}`);
     if (found === 0 && !target.certain && target.selection !== undefined)
@@ -71,14 +72,14 @@ type Row = ReturnType<typeof rowOf>;
 type DatedRow = Row & { readonly time: string | undefined };
 
 /** Copies only the fields that are shown, because the record is a view into a shared buffer. */
-function rowOf({ main, tombstone }: Revision, record: KeyValue, options: Invocation['options']) {
+function rowOf({ main, tombstone }: Revision, record: KeyValue, options: ChangesInvocation['options']) {
   const key = Buffer.from(record.key);
   const common = { key, revision: main };
   if (tombstone) return { ...common, kind: 'delete' as const };
   const { createRevision, version, value, lease } = record;
   const preview =
-    options['values'] === true
-      ? previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS })
+    options.values === true
+      ? previewValue(key, value, { showSecrets: options.showSecrets === true, length: PREVIEW_CHARACTERS })
       : undefined;
   return { ...common, kind: 'put' as const, createRevision, version, valueBytes: value.length, lease: leaseJson(lease), preview };
 }

@@ -28,8 +28,8 @@ import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
 import { count } from '../output/text.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { listOption } from '../options.ts';
+import type { CommandResult } from '../command.ts';
+import type { DiffInvocation } from './flags.ts';
 import { withRecoveryPoint } from './recovery-point.ts';
 import { resolveRanges, type Target, targetOf } from './objects.ts';
 import {
@@ -55,14 +55,14 @@ interface Side {
   readonly from: InspectedSnapshot | ClusterConfig;
 }
 
-export async function diff(invocation: Invocation): Promise<CommandResult> {
+export async function diff(invocation: DiffInvocation): Promise<CommandResult> {
   const [one = '', other = '', ...targetArgs] = invocation.arguments;
   if (one === LIVE && other === LIVE) throw usageError('the cluster cannot be compared with itself', 'etcd-warden diff latest live');
   const target = targetOf(invocation, targetArgs);
   // Both sides are read in full, unless the arguments can only be a key prefix.
   const range = target.selection === undefined ? prefixRange(target.key!) : {};
   const references = [one, other].filter((reference) => reference !== LIVE);
-  const times = [...listOption(invocation, 'at')];
+  const times = [...(invocation.options.at ?? [])];
   if (times.length > references.filter((reference) => reference === 'latest').length)
     throw usageError('--at requires `latest` as the backup', 'etcd-warden diff latest live --at TIME');
   const [oneAt, otherAt] = [one, other].map((reference) => (reference === 'latest' ? times.shift() : undefined));
@@ -76,7 +76,7 @@ export async function diff(invocation: Invocation): Promise<CommandResult> {
 }
 
 async function withSide<Result>(
-  invocation: Invocation,
+  invocation: DiffInvocation,
   sources: Sources,
   { reference, at }: { readonly reference: string; readonly at: string | undefined },
   range: KeyRange,
@@ -108,12 +108,12 @@ async function withSide<Result>(
   }
 }
 
-function settingsOf({ loaded }: Invocation, { cluster }: Sources): ClusterConfig | undefined {
+function settingsOf({ loaded }: DiffInvocation, { cluster }: Sources): ClusterConfig | undefined {
   return cluster === undefined ? undefined : clusterSettings(loaded, cluster);
 }
 
 /** Returns a predicate for etcd-warden's own keys, which are not compared, or undefined if the prefix selects those keys. */
-function ownKeyFilter(invocation: Invocation, sources: Sources, { from }: KeyRange): ((key: Buffer) => boolean) | undefined {
+function ownKeyFilter(invocation: DiffInvocation, sources: Sources, { from }: KeyRange): ((key: Buffer) => boolean) | undefined {
   const settings = settingsOf(invocation, sources);
   // A file does not identify its cluster.
   const clusters = settings === undefined ? Object.values(invocation.context.config.clusters) : [settings];
@@ -149,7 +149,7 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
 }
 
 async function compare(
-  invocation: Invocation,
+  invocation: DiffInvocation,
   before: Side,
   after: Side,
   target: Target,
@@ -165,8 +165,8 @@ async function compare(
       yield* differences(before.keys, after.keys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
   }
   /** Changed fields are not listed if the complete values are shown. */
-  const fields = kubernetes && options['values'] !== true;
-  const exitCode = (): number => (options['exitCode'] === true && counts.added + counts.removed + counts.changed > 0 ? 1 : 0);
+  const fields = kubernetes && options.values !== true;
+  const exitCode = (): number => (options.exitCode === true && counts.added + counts.removed + counts.changed > 0 ? 1 : 0);
   if (json) {
     async function* elements(): AsyncGenerator<unknown, void, undefined> {
       for await (const difference of found())
@@ -191,7 +191,7 @@ async function compare(
     progress({ step: 'diff', message: `${count(seen, 'difference')} so far` });
     const values = fields
       ? await fieldLines(invocation, difference)
-      : options['values'] === true
+      : options.values === true
         ? await valueLines(invocation, difference)
         : [];
     await output.write(`${[differenceLine(difference), ...values].join('\n')}\n`);
@@ -211,7 +211,7 @@ function differenceLine({ kind, key, before, after }: Difference): string {
 }
 
 /** Compares the values as they are displayed, so that masked parts stay masked. */
-async function valueLines(invocation: Invocation, { kind, key, before, after }: Difference): Promise<string[]> {
+async function valueLines(invocation: DiffInvocation, { kind, key, before, after }: Difference): Promise<string[]> {
   const [old, next] = [await readShownValue(invocation, key, before), await readShownValue(invocation, key, after)];
   const lines = unifiedLines(old?.shown.lines ?? [], next?.shown.lines ?? []);
   const equal = old !== undefined && next !== undefined && !old.shown.masked && old.value.equals(next.value);
@@ -219,7 +219,7 @@ async function valueLines(invocation: Invocation, { kind, key, before, after }: 
 }
 
 async function readShownValue(
-  { options, context }: Invocation,
+  { options, context }: DiffInvocation,
   key: Buffer,
   side: SideKey | undefined,
 ): Promise<{ readonly value: Buffer; readonly shown: ShownValue } | undefined> {
@@ -227,13 +227,13 @@ async function readShownValue(
   // Copy the value, because reading the other side can overwrite the shared cache.
   const value = Buffer.from(await side.value(context.signal));
   const objects = mayBeObject(value) ? await import('../../inspect/objects/reader.ts') : undefined;
-  return { value, shown: showValue(key, value, { showSecrets: options['showSecrets'] === true, full: options['full'] === true, objects }) };
+  return { value, shown: showValue(key, value, { showSecrets: options.showSecrets === true, full: options.full === true, objects }) };
 }
 
 /** Longer values are truncated unless --full is given. */
 const FIELD_CHARACTERS = 100;
 
-async function fieldLines(invocation: Invocation, difference: Difference): Promise<string[]> {
+async function fieldLines(invocation: DiffInvocation, difference: Difference): Promise<string[]> {
   if (difference.kind !== 'changed') return [];
   const found = await readChangedFields(invocation, difference);
   if (found === undefined) return ['    (not readable as a Kubernetes object; --values shows more)'];
@@ -242,13 +242,13 @@ async function fieldLines(invocation: Invocation, difference: Difference): Promi
     if (value === undefined) return '-';
     if (found.masked) return '(masked)';
     const fullText = jsonText(value, 0);
-    const isTruncated = invocation.options['full'] !== true && fullText.length > FIELD_CHARACTERS;
+    const isTruncated = invocation.options.full !== true && fullText.length > FIELD_CHARACTERS;
     return isTruncated ? `${[...fullText].slice(0, FIELD_CHARACTERS - 3).join('')}...` : fullText;
   };
   return found.fields.map(({ path, before, after }) => `    ${safeLine(path)}: ${text(before)} -> ${text(after)}`);
 }
 
-async function fieldsJson(invocation: Invocation, difference: Difference): Promise<unknown[]> {
+async function fieldsJson(invocation: DiffInvocation, difference: Difference): Promise<unknown[]> {
   const found = difference.kind === 'changed' ? await readChangedFields(invocation, difference) : undefined;
   return (found?.fields ?? []).map(({ path, before = null, after = null }) =>
     found!.masked ? { path, before: null, after: null } : { path, before, after },
@@ -257,7 +257,7 @@ async function fieldsJson(invocation: Invocation, difference: Difference): Promi
 
 /** @returns undefined if either value is not a readable Kubernetes object */
 async function readChangedFields(
-  { options, context }: Invocation,
+  { options, context }: DiffInvocation,
   { key, before, after }: Extract<Difference, { readonly kind: 'changed' }>,
 ): Promise<{ readonly fields: readonly ChangedField[]; readonly masked: boolean } | undefined> {
   const [{ readObject }, { changedFields }] = await Promise.all([
@@ -268,16 +268,16 @@ async function readChangedFields(
   const next = readObject(await after.value(context.signal));
   if (old === undefined || next === undefined) return undefined;
   const secret = isSecretKey(key) || holdsSecretContent(old.data) || holdsSecretContent(next.data);
-  return { fields: changedFields(old, next), masked: secret && options['showSecrets'] !== true };
+  return { fields: changedFields(old, next), masked: secret && options.showSecrets !== true };
 }
 
-async function differenceJson(invocation: Invocation, { kind, key, before, after }: Difference): Promise<Record<string, unknown>> {
+async function differenceJson(invocation: DiffInvocation, { kind, key, before, after }: Difference): Promise<Record<string, unknown>> {
   return { ...keyJson(key), change: kind, before: await sideJson(invocation, key, before), after: await sideJson(invocation, key, after) };
 }
 
-async function sideJson(invocation: Invocation, key: Buffer, side: SideKey | undefined): Promise<Record<string, unknown> | null> {
+async function sideJson(invocation: DiffInvocation, key: Buffer, side: SideKey | undefined): Promise<Record<string, unknown> | null> {
   if (side === undefined) return null;
-  const shown = invocation.options['values'] === true ? await readShownValue(invocation, key, side) : undefined;
+  const shown = invocation.options.values === true ? await readShownValue(invocation, key, side) : undefined;
   return {
     modRevision: side.modRevision,
     version: side.version,

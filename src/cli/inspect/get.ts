@@ -13,26 +13,27 @@ import { changeAt, chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { command } from '../../util/quote.ts';
-import { flagOf, revisionOption } from '../options.ts';
+import { firstGiven, flagOf, revisionOption } from '../options.ts';
 import { fields, verbatim } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { GetInvocation } from './flags.ts';
 import { inspect } from './recovery-point.ts';
 import { locate, missingObjectError, type Target, targetOf, selectionFlags } from './objects.ts';
 import { keyJson, leaseJson, LIVE, liveJson, type InspectedSnapshot, snapshotJson, valueJson } from './shared.ts';
 
-const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnsigned'];
-const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'];
+const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnsigned'] as const;
+const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'] as const;
 
-export async function get(invocation: Invocation): Promise<CommandResult> {
+export async function get(invocation: GetInvocation): Promise<CommandResult> {
   const { arguments: args, options, context } = invocation;
   const { signal } = context;
-  const put = options['put'] === true || options['putPrefix'] === true;
-  const misplaced = (put ? SHOW_FLAGS : PUT_FLAGS).find((name) => options[name] === true);
-  if (misplaced !== undefined) throw usageError(`--${flagOf(misplaced)} ${put ? 'does not work with' : 'also needs'} --put`);
+  const put = options.put === true || options.putPrefix === true;
+  const misplaced = firstGiven(options, put ? SHOW_FLAGS : PUT_FLAGS);
+  if (misplaced !== undefined) throw usageError(`${misplaced} ${put ? 'does not work with' : 'also needs'} --put`);
   requireOneFormat(invocation);
   const targetArgs = args.slice(1);
-  if (targetArgs.length === 0 && options['namespace'] === undefined && options['allNamespaces'] !== true)
+  if (targetArgs.length === 0 && options.namespace === undefined && options.allNamespaces !== true)
     throw usageError(
       `no key or object was specified: ${args[0]} is interpreted as the backup`,
       args[0]?.startsWith('/') === true
@@ -40,14 +41,14 @@ export async function get(invocation: Invocation): Promise<CommandResult> {
         : 'etcd-warden get latest deployment/web -n shop',
     );
   const target = targetOf(invocation, targetArgs);
-  if (options['putPrefix'] === true && target.certain) throw usageError('--put-prefix requires a key prefix');
+  if (options.putPrefix === true && target.certain) throw usageError('--put-prefix requires a key prefix');
   if (args[0] === LIVE) {
     if (!put) return getLive(invocation, target);
     throw usageError('--put requires a backup, not the running cluster', 'etcd-warden get latest KEY --put');
   }
   return inspect(invocation, async (opened, sources) => {
     const { directory, snapshot, held } = opened;
-    const at = chooseRevision(revisionOption(invocation), held, snapshot.name);
+    const at = chooseRevision(revisionOption(invocation, 'revision'), held, snapshot.name);
     const side = snapshotSide(directory, at);
     const { putPrefix } = options;
     if (target.selection !== undefined && putPrefix !== true) directory.expect?.({});
@@ -89,8 +90,8 @@ export async function get(invocation: Invocation): Promise<CommandResult> {
 }
 
 /** @throws WardenError `usage` */
-function requireOneFormat({ options, json }: Invocation): void {
-  const formats = ['raw', 'yaml', 'asStored'].filter((name) => options[name] === true);
+function requireOneFormat({ options, json }: GetInvocation): void {
+  const formats = (['raw', 'yaml', 'asStored'] as const).filter((name) => options[name] === true);
   if (formats.length > 0 && json) throw usageError(`--${flagOf(formats[0]!)} does not work with --json`);
   if (formats.length > 1 && formats[0] === 'raw') throw usageError(`--raw does not work with --${flagOf(formats[1]!)}`);
 }
@@ -110,11 +111,11 @@ interface FoundKey {
 }
 
 /** @throws WardenError `nothing-found`, `revision-compacted`, or the error of a failed request to the cluster */
-async function getLive(invocation: Invocation, target: Target): Promise<CommandResult> {
+async function getLive(invocation: GetInvocation, target: Target): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   const { signal, config } = context;
-  if (options['store'] !== undefined) throw usageError('--store does not work with `live`');
-  const requested = revisionOption(invocation);
+  if (options.store !== undefined) throw usageError('--store does not work with `live`');
+  const requested = revisionOption(invocation, 'revision');
   const targetArgs = [...invocation.arguments.slice(1), ...selectionFlags(invocation)].map((arg) => displayKey(Buffer.from(arg)));
   const { LiveRange } = await import('../../etcd/kv/live-range.ts');
   const live = new LiveRange(accessOf(clusterOf(config, chosenCluster(loaded))));
@@ -159,11 +160,11 @@ async function getLive(invocation: Invocation, target: Target): Promise<CommandR
 }
 
 /** Prints several objects as manifests. */
-async function printObjects(invocation: Invocation, selection: ObjectSelection, side: DiffSide, source: string): Promise<CommandResult> {
+async function printObjects(invocation: GetInvocation, selection: ObjectSelection, side: DiffSide, source: string): Promise<CommandResult> {
   const { options, output, context } = invocation;
   const { signal } = context;
-  const asStored = options['asStored'] === true;
-  if (options['yaml'] !== true && !asStored) refuseList('show');
+  const asStored = options.asStored === true;
+  if (options.yaml !== true && !asStored) refuseList('show');
   const [{ findResourceRanges }, { streamManifests }, { findApiServers, onlyApiServer, requireKubernetes }] = await Promise.all([
     import('../../inspect/objects/resource-ranges.ts'),
     import('../../inspect/objects/manifests.ts'),
@@ -172,7 +173,7 @@ async function printObjects(invocation: Invocation, selection: ObjectSelection, 
   await requireKubernetes(selection, side, source, signal);
   const server = onlyApiServer(await findApiServers(selection, side, signal), source);
   const resourceRanges = await findResourceRanges(selection, server, source, signal);
-  const wanted = { asStored, showSecrets: options['showSecrets'] === true, onlyNeeded: selection.kinds.length === 0 };
+  const wanted = { asStored, showSecrets: options.showSecrets === true, onlyNeeded: selection.kinds.length === 0 };
   let printed = 0;
   for await (const text of streamManifests(resourceRanges, side, wanted, signal)) {
     printed += text.length;
@@ -198,10 +199,10 @@ function refuseList(action: 'put' | 'show'): never {
   );
 }
 
-async function showKey({ options, output }: Invocation, found: FoundKey): Promise<CommandResult> {
+async function showKey({ options, output }: GetInvocation, found: FoundKey): Promise<CommandResult> {
   const { key, value, createRevision, modRevision, version, lease, at, source, range } = found;
-  const showSecrets = options['showSecrets'] === true;
-  if (options['raw'] === true) {
+  const showSecrets = options.showSecrets === true;
+  if (options.raw === true) {
     if (!showSecrets && isSecret(key, value))
       throw new WardenError('refused', `${displayKey(key)} is a secret`, { hint: 'add --show-secrets to print it' });
     if (output.terminal && !isHarmless(value))
@@ -211,14 +212,14 @@ async function showKey({ options, output }: Invocation, found: FoundKey): Promis
     await output.write(value);
     return {};
   }
-  const asStored = options['asStored'] === true;
-  if (asStored || options['yaml'] === true) {
+  const asStored = options.asStored === true;
+  if (asStored || options.yaml === true) {
     const { singleManifest } = await import('../../inspect/objects/manifests.ts');
     await output.write(singleManifest(key, value, { asStored, showSecrets }));
     return {};
   }
   const objects = mayBeObject(value) ? await import('../../inspect/objects/reader.ts') : undefined;
-  const shown = showValue(key, value, { showSecrets, full: options['full'] === true, objects });
+  const shown = showValue(key, value, { showSecrets, full: options.full === true, objects });
   return {
     json: {
       snapshot: source,

@@ -9,7 +9,8 @@ import type { RevisionMark } from '../../format/types.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { HistoryInvocation } from './flags.ts';
 import { notFound } from './get.ts';
 import { inspect } from './recovery-point.ts';
 import { readKeyChanges, idOf } from './key-changes.ts';
@@ -20,11 +21,11 @@ const PREVIEW_CHARACTERS = 60;
 /** Represents the change log in a list of backup names. */
 const CHANGE_LOG = 'changes';
 
-export async function history(invocation: Invocation): Promise<CommandResult> {
+export async function history(invocation: HistoryInvocation): Promise<CommandResult> {
   const { arguments: args, options, output, context } = invocation;
   const { signal, progress } = context;
   const target = targetOf(invocation, args.slice(1));
-  const [all, values] = [options['all'] === true, options['values'] === true];
+  const [all, values] = [options.all === true, options.values === true];
   return inspect(invocation, async (opened, sources) => {
     const { directory, held } = opened;
     if (target.selection !== undefined) directory.expect?.({});
@@ -43,10 +44,7 @@ export async function history(invocation: Invocation): Promise<CommandResult> {
       for (const revision of values ? entry.revisions : []) {
         if (revision.tombstone || previews.has(idOf(revision))) continue;
         const value = await directory.value(entry, revision, signal);
-        previews.set(
-          idOf(revision),
-          previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS }),
-        );
+        previews.set(idOf(revision), previewValue(key, value, { showSecrets: options.showSecrets === true, length: PREVIEW_CHARACTERS }));
       }
     }
 
@@ -62,7 +60,7 @@ export async function history(invocation: Invocation): Promise<CommandResult> {
         own,
         { stores, identities, signal, note: (sentence) => printNote(output, sentence) },
         (value) =>
-          values ? previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS }) : undefined,
+          values ? previewValue(key, value, { showSecrets: options.showSecrets === true, length: PREVIEW_CHARACTERS }) : undefined,
       );
       if (found.revisions.length > 0) known.push({ name: CHANGE_LOG, entry: { key, revisions: found.revisions } });
       for (const [id, preview] of found.previews) previews.set(id, preview);

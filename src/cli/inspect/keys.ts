@@ -9,7 +9,8 @@ import { printJsonList } from '../output/json.ts';
 import { type Column, printTable, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { KeysInvocation } from './flags.ts';
 import { inspect } from './recovery-point.ts';
 import { resolveRanges, targetOf } from './objects.ts';
 import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson } from './shared.ts';
@@ -22,14 +23,14 @@ interface KeyQuery {
   readonly limit: number;
 }
 
-export async function keys(invocation: Invocation): Promise<CommandResult> {
+export async function keys(invocation: KeysInvocation): Promise<CommandResult> {
   const { arguments: args, options, context } = invocation;
-  const summary = options['summary'] === true;
+  const summary = options.summary === true;
   if (!summary) requireSummary(invocation);
   const { limit, depth, separator } = summaryOptions(invocation);
   const target = targetOf(invocation, args.slice(1));
   return inspect(invocation, async (opened) => {
-    const revision = chooseRevision(revisionOption(invocation), opened.held, opened.snapshot.name);
+    const revision = chooseRevision(revisionOption(invocation, 'revision'), opened.held, opened.snapshot.name);
     const { directory, snapshot } = opened;
     if (target.certain) directory.expect?.({});
     const { ranges, kubernetes } = await resolveRanges(
@@ -51,12 +52,12 @@ function rowOf(key: Buffer, { createRevision, main: modRevision, version, valueB
 
 /** There can be millions of keys, so each key is printed as soon as it is read. */
 async function list(
-  invocation: Invocation,
+  invocation: KeysInvocation,
   opened: InspectedSnapshot,
   { prefix, ranges, revision: at, limit }: KeyQuery,
 ): Promise<CommandResult> {
   const { output, json, context, options } = invocation;
-  const namespaceText = typeof options['namespace'] === 'string' ? ` in namespace ${options['namespace']}` : '';
+  const namespaceText = typeof options.namespace === 'string' ? ` in namespace ${options.namespace}` : '';
   let found = 0;
   let more = false;
   async function* rows(): AsyncGenerator<Row, void, undefined> {
@@ -105,7 +106,7 @@ function columnsFor(last: bigint): readonly Column<Row>[] {
 }
 
 async function summarizeKeys(
-  { context }: Invocation,
+  { context }: KeysInvocation,
   opened: InspectedSnapshot,
   { prefix, ranges, revision, limit }: KeyQuery,
   depth: number,

@@ -16,7 +16,7 @@ import { command } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
 import { selectionFlags } from './objects.ts';
-import type { Invocation } from '../command.ts';
+import type { GetInvocation } from './flags.ts';
 import type { InspectedSnapshot, Sources } from './shared.ts';
 
 /**
@@ -26,7 +26,7 @@ import type { InspectedSnapshot, Sources } from './shared.ts';
  * @param prefix whether all keys that start with `key` are written back
  */
 export async function noteNewerValue(
-  invocation: Invocation,
+  invocation: GetInvocation,
   { key, prefix }: { readonly key: Buffer; readonly prefix: boolean },
   { snapshot, directory }: InspectedSnapshot,
   sources: Sources,
@@ -37,8 +37,7 @@ export async function noteNewerValue(
   const { signal } = context;
   const { backup } = snapshot;
   const isTime = periodOf(reference) !== undefined;
-  if ((reference !== 'latest' && !isTime) || options['at'] !== undefined || options['revision'] !== undefined || backup === undefined)
-    return;
+  if ((reference !== 'latest' && !isTime) || options.at !== undefined || options.revision !== undefined || backup === undefined) return;
   const own = BigInt(backup.manifest.revision);
   const deletions = prefix && !isTime ? await findDeletions(directory, key, own, signal) : new DeletionSearch();
   const { segments } = await readStoredChanges(stores, cluster, signal);
@@ -48,7 +47,7 @@ export async function noteNewerValue(
   const note = (sentence: string): void => printNote(output, sentence);
   const untilMs = isTime ? requestedTimeMs(reference, context.now()) : Infinity;
   const newest = await findLastValueRevision({ key, prefix, after: own, untilMs }, later, { stores, identities, signal, note }, deletions);
-  const put = prefix ? ['--put-prefix'] : options['put'] === true ? ['--put'] : [];
+  const put = prefix ? ['--put-prefix'] : options.put === true ? ['--put'] : [];
   const commandFor = (...selectorArgs: readonly string[]): string =>
     command('etcd-warden', 'get', 'latest', ...targetArgs(invocation), ...selectorArgs, ...put);
   const undone = prefix && !isTime ? deletions.result() : undefined;
@@ -71,7 +70,7 @@ function undoText({ revision, deletions }: RevisionBeforeDeletions, line: string
 
 /** Builds the hint for a prefix that has no keys at this revision. */
 export async function hintBeforeDeletion(
-  invocation: Invocation,
+  invocation: GetInvocation,
   { key, at }: { readonly key: Buffer; readonly at: bigint },
   directory: KeyDirectory,
 ): Promise<string | undefined> {
@@ -82,7 +81,7 @@ export async function hintBeforeDeletion(
 
 /** Builds the error for a request for a prefix whose keys were deleted. */
 export async function deletedPrefixError(
-  invocation: Invocation,
+  invocation: GetInvocation,
   wanted: { readonly key: Buffer; readonly at: bigint },
   { directory, snapshot }: InspectedSnapshot,
 ): Promise<WardenError | undefined> {
@@ -110,7 +109,7 @@ async function findDeletions(directory: KeyDirectory, prefix: Buffer, until: big
  * backup followed a compaction.
  */
 export async function recordedDeletionError(
-  invocation: Invocation,
+  invocation: GetInvocation,
   { key, at }: { readonly key: Buffer; readonly at: bigint },
   { snapshot: { backup } }: InspectedSnapshot,
   { changeStores: stores, cluster = '', identities }: Sources,
@@ -118,7 +117,7 @@ export async function recordedDeletionError(
   const { options, context, output } = invocation;
   const { signal } = context;
   const name = displayKey(key);
-  if ((options['at'] === undefined && options['revision'] === undefined) || backup === undefined) return undefined;
+  if ((options.at === undefined && options.revision === undefined) || backup === undefined) return undefined;
   const { segments } = await readStoredChanges(stores, cluster, signal);
   const earlier = segments.filter(({ lineage, first }) => lineage === backup.manifest.lineage && first <= at);
   const found = readDatedChanges(
@@ -135,7 +134,7 @@ export async function recordedDeletionError(
 }
 
 /** Returns the arguments that name the key or object on the command line. */
-function targetArgs(invocation: Invocation): readonly string[] {
+function targetArgs(invocation: GetInvocation): readonly string[] {
   return [...invocation.arguments.slice(1), ...selectionFlags(invocation)];
 }
 

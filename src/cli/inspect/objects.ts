@@ -7,9 +7,8 @@ import type { KeyRange } from '../../inspect/types.ts';
 import type { ApiServer } from '../../inspect/objects/registry.ts';
 import type { FoundObject } from '../../inspect/objects/find.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
-import { textOption } from '../options.ts';
-import type { Invocation } from '../command.ts';
 import { keyArgument } from './shared.ts';
+import type { KeyInvocation } from './flags.ts';
 
 /** The meaning of the arguments after the backup ID. A key with exactly this name takes precedence. */
 export interface Target {
@@ -21,20 +20,20 @@ export interface Target {
 }
 
 /** @throws WardenError `usage` */
-export function targetOf(invocation: Invocation, args: readonly string[]): Target {
+export function targetOf(invocation: KeyInvocation, args: readonly string[]): Target {
   const { options } = invocation;
   // In kubectl, `-n=shop` is the same as `-n shop`.
-  const namespace = textOption(invocation, 'namespace')?.replace(/^=/u, '');
-  const allNamespaces = options['allNamespaces'] === true;
+  const namespace = options.namespace?.replace(/^=/u, '');
+  const allNamespaces = options.allNamespaces === true;
   // The API server treats `tenant` and `/tenant/` as the same prefix.
-  const registry = textOption(invocation, 'etcdPrefix')?.replace(/^\/*/u, '/').replace(/\/+$/u, '');
+  const registry = options.etcdPrefix?.replace(/^\/*/u, '/').replace(/\/+$/u, '');
   const certain = registry !== undefined || namespace !== undefined || allNamespaces || args.length > 1;
   if (namespace !== undefined && allNamespaces) throw usageError('--namespace does not work with --all-namespaces');
   if (namespace !== undefined && !/^[\w.-]+$/u.test(namespace))
     throw usageError(`${JSON.stringify(namespace)} is not a valid namespace`, 'etcd-warden keys latest -n kube-system');
-  if (options['base64Key'] === true && certain) throw usageError('--base64-key works only with a key, not with Kubernetes object names');
+  if (options.base64Key === true && certain) throw usageError('--base64-key works only with a key, not with Kubernetes object names');
   const selection =
-    options['base64Key'] === true ? undefined : parseSelection(args, allNamespaces ? undefined : (namespace ?? DEFAULT_NAMESPACE));
+    options.base64Key === true ? undefined : parseSelection(args, allNamespaces ? undefined : (namespace ?? DEFAULT_NAMESPACE));
   if (selection === undefined && certain)
     throw usageError(
       `${args.join(' ')} is not a kubectl-style object name`,
@@ -45,7 +44,7 @@ export function targetOf(invocation: Invocation, args: readonly string[]): Targe
       '--all-namespaces does not work with the name of a single object',
       `specify its namespace: ${args.join(' ')} -n NAMESPACE`,
     );
-  const manifest = options['yaml'] === true || options['asStored'] === true;
+  const manifest = options.yaml === true || options.asStored === true;
   return {
     key: args.length === 1 ? keyArgument(invocation, args[0]) : undefined,
     selection: selection && { ...selection, registry },
@@ -54,8 +53,8 @@ export function targetOf(invocation: Invocation, args: readonly string[]): Targe
 }
 
 /** Returns the flags that a suggested command needs to select the same object. */
-export function selectionFlags(invocation: Invocation): string[] {
-  const [namespace, registry] = [textOption(invocation, 'namespace'), textOption(invocation, 'etcdPrefix')];
+export function selectionFlags(invocation: KeyInvocation): string[] {
+  const [namespace, registry] = [invocation.options.namespace, invocation.options.etcdPrefix];
   return [...(namespace === undefined ? [] : ['-n', namespace]), ...(registry === undefined ? [] : ['--etcd-prefix', registry])];
 }
 

@@ -24,7 +24,8 @@ import { type Column, table } from '../output/table.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import { count, labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { GetInvocation } from './flags.ts';
 import { keyJson, leaseJson } from './shared.ts';
 
 interface PutTask {
@@ -40,12 +41,12 @@ interface PutTask {
 const PREVIEW_CHARACTERS = 60;
 
 /** Throws only before the first key is written. Later failures are reported in the result. */
-export async function putKeys(invocation: Invocation, task: PutTask): Promise<CommandResult> {
+export async function putKeys(invocation: GetInvocation, task: PutTask): Promise<CommandResult> {
   const { options, context, loaded, json, output } = invocation;
   const { snapshot } = task;
   const { signal, progress, logger } = context;
-  const dryRun = options['dryRun'] === true;
-  const permissions = { acceptCluster: options['acceptCluster'] === true, kubernetes: options['kubernetes'] === true };
+  const dryRun = options.dryRun === true;
+  const permissions = { acceptCluster: options.acceptCluster === true, kubernetes: options.kubernetes === true };
   const cluster = clusterOf(context.config, chosenCluster(loaded));
   const access = accessOf(cluster);
   const refusals: WardenError[] = [];
@@ -69,14 +70,14 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<Co
       from: snapshot.name,
       clusterId: hex(view.clusterId),
       warnings: [
-        ...warningsOf(plan, view, snapshot.backup, { withLease: options['withLease'] === true, same }),
+        ...warningsOf(plan, view, snapshot.backup, { withLease: options.withLease === true, same }),
         ...refusals.map(({ message }) => `this would currently be refused: ${message}`),
       ],
     };
     const { changes } = plan;
     if (changes.length === 0) return { json: resultJson('nothing-to-do', result), text: nothingText(result) };
     if (dryRun) return { json: resultJson('dry-run', result), text: planText(result) };
-    const confirmed = options['yes'] === true;
+    const confirmed = options.yes === true;
     if (!confirmed && !json) output.err(render(planText(result), output.errWidth));
     await confirm(invocation, `put ${count(changes.length, 'key')}`);
     keepRunningOnClosedPipe();
@@ -124,20 +125,20 @@ async function checkSameHistory(
 
 async function buildPlan(
   live: KeysClient,
-  invocation: Invocation,
+  invocation: GetInvocation,
   { key, prefix, at, directory, snapshot }: PutTask,
   own: (key: Buffer) => boolean,
 ): Promise<PutPlan> {
   const { options, context } = invocation;
   const { signal, progress } = context;
   const preview = (one: Buffer, value: Buffer): string =>
-    previewValue(one, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS });
+    previewValue(one, value, { showSecrets: options.showSecrets === true, length: PREVIEW_CHARACTERS });
   const plan = await planPut({
     directory,
     live,
     range: prefix ? prefixRange(key) : { from: key, to: Buffer.concat([key, Buffer.of(0)]) },
     at,
-    withLease: options['withLease'] === true,
+    withLease: options.withLease === true,
     own,
     preview(one, value, old) {
       const next = preview(one, value);

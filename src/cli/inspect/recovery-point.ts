@@ -2,19 +2,20 @@
 import { findBackup } from '../../catalog/find.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { command } from '../../util/quote.ts';
-import { revisionOption, textOption } from '../options.ts';
+import { revisionOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
 import { isPut, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
+import type { GetInvocation, KeyInvocation } from './flags.ts';
 
 /** Opens the snapshot named by the first argument, or the point in time given by `--at` or `--revision`. */
 export async function inspect(
-  invocation: Invocation,
+  invocation: GetInvocation,
   work: (opened: InspectedSnapshot, sources: Sources) => Promise<CommandResult>,
 ): Promise<CommandResult> {
   const [reference = ''] = invocation.arguments;
-  const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
+  const selection = { at: invocation.options.at, revision: revisionOption(invocation, 'revision') };
   return withSources(invocation, [reference], (sources) =>
     withRecoveryPoint(invocation, sources, reference, selection, (opened) => work(opened, sources)),
   );
@@ -22,7 +23,7 @@ export async function inspect(
 
 /** @param reference the backup to open if no point in time is selected */
 export async function withRecoveryPoint<Result>(
-  invocation: Invocation,
+  invocation: KeyInvocation,
   sources: Sources,
   reference: string,
   selection: RecoveryPointSelector,
@@ -39,7 +40,7 @@ export async function withRecoveryPoint<Result>(
   const { chooseRecoveryPoint } = await import('../../restore/changes/recovery-point-choice.ts');
   const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
   const note = (sentence: string): void => printNote(output, sentence);
-  const store = textOption(invocation, 'store');
+  const { store } = invocation.options;
   const readOptions = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
   const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
   const named = selector ?? { reference: findBackup(catalog, reference).id };

@@ -10,12 +10,12 @@ import { isFileReference, openSnapshot } from '../../inspect/open.ts';
 import { readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { Store } from '../../store/types.ts';
-import { textOption } from '../options.ts';
 import { nullable } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { KeyInvocation } from './flags.ts';
 
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
@@ -39,13 +39,13 @@ export interface InspectedSnapshot {
 }
 
 /** Whether the command writes keys from the backup to the cluster. */
-export function isPut({ options }: Pick<Invocation, 'options'>): boolean {
-  return options['put'] === true || options['putPrefix'] === true;
+export function isPut({ options }: Pick<KeyInvocation, 'options'>): boolean {
+  return options.put === true || options.putPrefix === true;
 }
 
 /** Files require neither a store nor a configuration. */
 export async function withSources(
-  invocation: Invocation,
+  invocation: KeyInvocation,
   references: readonly string[],
   work: (sources: Sources) => Promise<CommandResult>,
 ): Promise<CommandResult> {
@@ -55,7 +55,7 @@ export async function withSources(
       'specify a backup, such as `latest`, or use `etcdctl get --prefix --keys-only PREFIX`',
     );
   if (references.every(isFileReference)) {
-    if (invocation.options['store'] !== undefined) throw usageError('--store does not work with a file');
+    if (invocation.options.store !== undefined) throw usageError('--store does not work with a file');
     return work({
       cluster: undefined,
       catalog: undefined,
@@ -78,7 +78,7 @@ export async function withSources(
 }
 
 export async function withSnapshot<Result>(
-  invocation: Invocation,
+  invocation: KeyInvocation,
   sources: Sources,
   reference: string,
   work: (opened: InspectedSnapshot) => Promise<Result>,
@@ -87,7 +87,7 @@ export async function withSnapshot<Result>(
   const note = (sentence: string): void => printNote(invocation.output, sentence);
   const { identities, catalog } = sources;
   const common = { identities, signal, note, progress, scratchDirectory: scratchDirectory(config), signedObjects: catalog?.signedObjects };
-  const snapshot = await openSnapshot(reference, { ...sources, ...common, store: textOption(invocation, 'store') });
+  const snapshot = await openSnapshot(reference, { ...sources, ...common, store: invocation.options.store });
   try {
     const held = await readRevisionRange(snapshot, signal);
     if (held.newer !== undefined) note(`${snapshot.name} may contain more than is shown: ${held.newer}`);
@@ -106,8 +106,8 @@ export async function withSnapshot<Result>(
  * Parses a key or prefix from the command line.
  * @throws WardenError `usage`
  */
-export function keyArgument({ options }: Pick<Invocation, 'options'>, text = ''): Buffer {
-  if (options['base64Key'] !== true) return Buffer.from(text);
+export function keyArgument({ options }: Pick<KeyInvocation, 'options'>, text = ''): Buffer {
+  if (options.base64Key !== true) return Buffer.from(text);
   const key = Buffer.from(text, 'base64');
   // Node ignores invalid base64 characters, which would select a different key.
   if (key.toString('base64').replace(/=+$/u, '') !== text.replace(/=+$/u, ''))

@@ -1,7 +1,7 @@
 /** Parses the flags of `keys --summary` and `changes --summary`. */
 import { usageError } from '../../errors.ts';
-import { numberOption, textOption } from '../options.ts';
-import type { Invocation } from '../command.ts';
+import { firstGiven, numberOption } from '../options.ts';
+import type { ChangesInvocation } from './flags.ts';
 
 const DEFAULT_DEPTH = 3;
 
@@ -12,16 +12,16 @@ export interface SummaryOptions {
   readonly separator: string;
 }
 
-export function summaryOptions(invocation: Pick<Invocation, 'options'>): SummaryOptions {
+export function summaryOptions(invocation: Pick<ChangesInvocation, 'options'>): SummaryOptions {
   const limit = numberOption(invocation, 'limit', 1) ?? Infinity;
   const depth = numberOption(invocation, 'depth', 0) ?? DEFAULT_DEPTH;
-  const separator = textOption(invocation, 'separator') ?? '/';
+  const separator = invocation.options.separator ?? '/';
   if (separator === '') throw usageError('--separator must not be empty');
   return { limit, depth, separator };
 }
 
 /** @throws WardenError `usage` if a flag is given that applies only to a summary */
-export function requireSummary({ options }: Pick<Invocation, 'options'>, more: readonly string[] = []): void {
-  const misplaced = ['depth', 'separator', ...more].find((name) => options[name] !== undefined);
-  if (misplaced !== undefined) throw usageError(`--${misplaced} also needs --summary`, 'add --summary');
+export function requireSummary({ options }: Pick<ChangesInvocation, 'options'>, more: readonly 'limit'[] = []): void {
+  const misplaced = firstGiven(options, ['depth', 'separator', ...more]);
+  if (misplaced !== undefined) throw usageError(`${misplaced} also needs --summary`, 'add --summary');
 }

@@ -21,6 +21,7 @@ import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { actionText, memberName, planJson, planText, refusalsText, outagesOf } from './plan.ts';
+import type { DRY_RUN, YES } from '../flags.ts';
 
 /** Tests substitute their own implementation. */
 export interface MaintenanceJobs {
@@ -28,9 +29,12 @@ export interface MaintenanceJobs {
   maintain(request: MaintainRequest, context: JobContext): Promise<RoundResult>;
 }
 
+/** `--data-dir` is a configuration flag, which these commands only warn about. */
+type MaintenanceInvocation = Invocation<[typeof DRY_RUN, typeof YES, ['--data-dir <path>', string]]>;
+
 /** @throws WardenError `refused` without confirmation, `interrupted`, and the errors of the jobs */
 export async function runManualMaintenance(
-  invocation: Invocation,
+  invocation: MaintenanceInvocation,
   work: ManualWork,
   jobs: MaintenanceJobs = { preview: previewMaintenance, maintain },
 ): Promise<CommandResult> {
@@ -42,16 +46,16 @@ export async function runManualMaintenance(
   if (offline !== undefined && work.kind === 'defrag')
     printNote(
       invocation.output,
-      `${offline}; for a stopped member, use \`${command('etcdutl', 'defrag', '--data-dir', String(options['dataDir']))}\``,
+      `${offline}; for a stopped member, use \`${command('etcdutl', 'defrag', '--data-dir', String(options.dataDir))}\``,
       'warning',
     );
   context.progress({ step: 'look', message: `probing the members of ${cluster}` });
   const { observation, plan } = await jobs.preview(request, context);
-  const yes = options['yes'] === true;
+  const yes = options.yes === true;
   const { maintenance } = clusterOf(loaded.config, cluster);
   const notices = [settleTimeText({ maintenance }, plan), warningsOf(request, observation, plan)];
   const recoveryHint = noSpaceRecoveryText(request, observation, policyOf(maintenance, true));
-  if (options['dryRun'] === true) return dryRun(request, observation, plan, { yes, notices, recoveryHint });
+  if (options.dryRun === true) return dryRun(request, observation, plan, { yes, notices, recoveryHint });
   // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
   if (plan.action === undefined && !(yes && isWorthWaiting(plan))) {
     const outcome = plan.complete ? 'nothing' : 'refused';
@@ -73,9 +77,8 @@ export async function runManualMaintenance(
 }
 
 /** With etcdutl, `--data-dir` selects the files to work on. */
-function offlineText({ options }: Invocation): string | undefined {
-  const { dataDir } = options;
-  return typeof dataDir === 'string' ? `this changes the RUNNING CLUSTER, not the files in ${dataDir}` : undefined;
+function offlineText({ options }: MaintenanceInvocation): string | undefined {
+  return options.dataDir === undefined ? undefined : `this changes the RUNNING CLUSTER, not the files in ${options.dataDir}`;
 }
 
 /** Exits with code 14 or 11 if a rule blocks every step. */
@@ -123,10 +126,10 @@ export function dryRun(
   };
 }
 
-async function confirmPlan(invocation: Invocation, observation: Observation, plan: Plan, notices: Text): Promise<void> {
+async function confirmPlan(invocation: MaintenanceInvocation, observation: Observation, plan: Plan, notices: Text): Promise<void> {
   const { options, json, output, context } = invocation;
   const { state } = observation;
-  if (!json && !(options['yes'] === true && options['quiet'] === true))
+  if (!json && !(options.yes === true && options.quiet === true))
     output.err(render([planText(observation, plan), notices], output.errWidth));
   const first = plan.action === undefined ? '' : actionText(plan.action, state);
   const what = `${first}${plan.steps.length > 1 ? ` and ${count(plan.steps.length - 1, 'more step')}` : ''}`;

@@ -4,15 +4,17 @@ import { maintain, type MaintainRequest, previewMaintenance } from '../../mainte
 import type { Plan, Refusal } from '../../maintenance/planner/types.ts';
 import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { textOption } from '../options.ts';
+import type { DRY_RUN, TERMINATION_MESSAGE } from '../flags.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster } from '../selection.ts';
 import { writeTerminationMessage } from '../termination-message.ts';
 import { dryRun, roundCommandResult } from './manual-maintenance.ts';
 
-export async function runScheduledMaintenance(invocation: Invocation): Promise<CommandResult> {
+export async function runScheduledMaintenance(
+  invocation: Invocation<[typeof DRY_RUN, typeof TERMINATION_MESSAGE]>,
+): Promise<CommandResult> {
   const { context, loaded, options, output } = invocation;
-  const messageFile = textOption(invocation, 'terminationMessage');
+  const messageFile = options.terminationMessage;
   const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
     if (messageFile === undefined) return;
     await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
@@ -21,7 +23,7 @@ export async function runScheduledMaintenance(invocation: Invocation): Promise<C
     const cluster = chosenCluster(loaded);
     const request: MaintainRequest = { cluster, work: { kind: 'routine' }, elected: false, manual: true, withoutDaemon: true };
     const { observation, plan } = await previewMaintenance(request, context);
-    if (options['dryRun'] === true)
+    if (options.dryRun === true)
       return dryRun(request, observation, completeIfDeferred(plan), { yes: true, notices: undefined, recoveryHint: undefined });
     const round = await maintain(request, context);
     const isDeferred = round.outcome === 'refused' && completeIfDeferred(round.plan).complete;

@@ -14,54 +14,55 @@ import {
 import { refusedBy } from '../../member/rules.ts';
 import { joinInstructions } from '../../member/join.ts';
 import { command } from '../../util/quote.ts';
-import { durationOption, textOption } from '../options.ts';
+import { durationOption } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
 import { nullable, pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { MemberInvocation } from './flags.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';
 
 const START_TIMEOUT_MS = 30 * 60_000;
 
-export async function list({ loaded, context, options }: Invocation): Promise<CommandResult> {
+export async function list({ loaded, context, options }: MemberInvocation): Promise<CommandResult> {
   const view = await listMembers(chosenCluster(loaded), context);
-  return { exitCode: options['exitCode'] === true && !view.quorum ? 1 : 0, json: membersJson(view), text: membersText(view) };
+  return { exitCode: options.exitCode === true && !view.quorum ? 1 : 0, json: membersJson(view), text: membersText(view) };
 }
 
-export async function change(invocation: Invocation): Promise<CommandResult> {
+export async function change(invocation: MemberInvocation): Promise<CommandResult> {
   const { context, options, output } = invocation;
   const request = requestOf(invocation);
   context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const plan = await planMemberChange(request, context);
-  const dryRun = options['dryRun'] === true;
+  const dryRun = options.dryRun === true;
   if (dryRun) return planCommandResult(request, plan, dryRun);
   if (refusedBy(plan.gates).length > 0) return withNextSteps(planCommandResult(request, plan, dryRun), invocation, plan.view);
   await confirmPlan(invocation, request, plan);
   const result = await changeMembers(request, context, (start) => {
     // This is printed even with --json, because the command waits until the user has started the new etcd.
-    if (options['quiet'] !== true) output.err(render(verbatim(joinInstructions(start)), output.errWidth));
+    if (options.quiet !== true) output.err(render(verbatim(joinInstructions(start)), output.errWidth));
   });
   return changeCommandResult(request, result, plan);
 }
 
-function requestOf(invocation: Invocation): MemberRequest {
+function requestOf(invocation: MemberInvocation): MemberRequest {
   const { arguments: args, options, loaded } = invocation;
   const [action, name = ''] = args;
   const cluster = chosenCluster(loaded);
-  const wait = options['wait'] !== false;
+  const wait = options.wait !== false;
   if (action === 'promote') return { cluster, action, member: name, wait };
   if (action === 'remove') return { cluster, action, member: name };
-  const peerUrls = textOption(invocation, 'peerUrls');
+  const { peerUrls } = options;
   if (peerUrls === undefined)
     throw usageError(
       '`member add` requires --peer-urls, the address at which the other members reach the new member',
       command('etcd-warden', 'member', 'add', name, '--peer-urls', 'https://10.0.0.4:2380'),
     );
   const timeoutMs = durationOption(invocation, 'startTimeout', 1) ?? START_TIMEOUT_MS;
-  return { cluster, action: 'add', name, peerUrls, voter: options['voter'] === true, wait, timeoutMs };
+  return { cluster, action: 'add', name, peerUrls, voter: options.voter === true, wait, timeoutMs };
 }
 
 /** Describes the change, for example `add m4 (https://10.0.0.4:2380) as a learner`. */
@@ -126,10 +127,10 @@ function hashesJson({ verdict, revision, message, members }: HashComparison): un
 }
 
 /** Prompts only for removals, which cannot be undone, and for changes that override a rule. */
-async function confirmPlan(invocation: Invocation, request: MemberRequest, plan: MemberPlan): Promise<void> {
+async function confirmPlan(invocation: MemberInvocation, request: MemberRequest, plan: MemberPlan): Promise<void> {
   const { options, json, output } = invocation;
   const warnings = render(gatesText(plan.gates, 'overridden', 'warned'), output.errWidth);
-  if (options['quiet'] !== true && !json && warnings !== '') output.err(warnings);
+  if (options.quiet !== true && !json && warnings !== '') output.err(warnings);
   const dangers = plan.gates.filter(({ verdict }) => verdict === 'overridden').map(({ message }) => message);
   if (plan.stage === 'nothing' || (request.action !== 'remove' && dangers.length === 0)) return;
   const what = changeText(request, plan);

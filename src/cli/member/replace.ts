@@ -9,7 +9,7 @@ import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask
 import type { StepDone } from '../../member/procedure.ts';
 import type { ReplaceOutcome } from '../../member/replace/step-loop.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
-import { choiceOption, durationOption, flagOf, textOption } from '../options.ts';
+import { choiceOption, durationOption, firstGiven } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
 import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
@@ -17,10 +17,11 @@ import { stepsText } from '../output/steps.ts';
 import { render, type Text, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { MemberInvocation } from './flags.ts';
 import { gatesJson, gatesText } from './members.ts';
 
-export async function replace(invocation: Invocation): Promise<CommandResult> {
+export async function replace(invocation: MemberInvocation): Promise<CommandResult> {
   const request = requestOf(invocation);
   invocation.context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const { context } = invocation;
@@ -30,16 +31,16 @@ export async function replace(invocation: Invocation): Promise<CommandResult> {
 }
 
 /** Closes the task. */
-export async function confirmAndReplace(invocation: Invocation, request: ReplaceRequest, task: ReplaceTask): Promise<CommandResult> {
+export async function confirmAndReplace(invocation: MemberInvocation, request: ReplaceRequest, task: ReplaceTask): Promise<CommandResult> {
   const { options, output, json, prompt } = invocation;
   try {
     const { preview } = task;
     if (preview.managedBy !== undefined) return procedureCommandResult(invocation, request, preview.managedBy, preview);
     const refused = refusedBy(preview.gates).length > 0;
-    const dryRun = options['dryRun'] === true;
+    const dryRun = options.dryRun === true;
     if (dryRun) return planCommandResult(request, preview, dryRun);
     if (refused) return await withNextSteps(planCommandResult(request, preview, dryRun), invocation);
-    if (!json && !(options['yes'] === true && options['quiet'] === true)) output.err(render(planText(request, preview), output.errWidth));
+    if (!json && !(options.yes === true && options.quiet === true)) output.err(render(planText(request, preview), output.errWidth));
     const what = `${preview.underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`;
     await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new ID. No data is deleted.`);
     const done: StepDone[] = [];
@@ -61,21 +62,17 @@ export async function confirmAndReplace(invocation: Invocation, request: Replace
   }
 }
 
-function requestOf(invocation: Invocation): ReplaceRequest {
+function requestOf(invocation: MemberInvocation): ReplaceRequest {
   const { arguments: args, options, loaded } = invocation;
   const [, member = ''] = args;
-  const path = (name: string): string | undefined => {
-    const given = textOption(invocation, name);
-    return given === undefined ? undefined : resolve(given);
-  };
-  const unit = textOption(invocation, 'unit');
-  const [staticPod, dataDir, walDir, environmentFile] = [path('staticPod'), path('dataDir'), path('walDir'), path('environmentFile')];
+  const { unit, peerUrls } = options;
+  const paths = [options.staticPod, options.dataDir, options.walDir, options.environmentFile];
+  const [staticPod, dataDir, walDir, environmentFile] = paths.map((path) => (path === undefined ? undefined : resolve(path)));
   if (unit !== undefined && staticPod !== undefined) throw usageError('specify either --unit or --static-pod, not both');
-  const needsDataDir = ['unit', 'staticPod', 'walDir'].find((name) => options[name] !== undefined);
+  const needsDataDir = firstGiven(options, ['unit', 'staticPod', 'walDir']);
   if (needsDataDir !== undefined && dataDir === undefined)
-    throw usageError(`--${flagOf(needsDataDir)} also needs --data-dir`, 'use the data directory of this member');
+    throw usageError(`${needsDataDir} also needs --data-dir`, 'use the data directory of this member');
   if (environmentFile !== undefined && unit === undefined) throw usageError('--environment-file also needs --unit');
-  const peerUrls = textOption(invocation, 'peerUrls');
   const platform = choiceOption(invocation, 'platform', ['auto', ...PLATFORMS] as const);
   return {
     cluster: chosenCluster(loaded),
@@ -83,9 +80,9 @@ function requestOf(invocation: Invocation): ReplaceRequest {
     peerUrls: peerUrls === undefined ? undefined : parsePeerUrls(peerUrls, member),
     dataPaths: dataDir === undefined ? undefined : { dataDir, walDir },
     managedBy: unit !== undefined ? { unit, environmentFile } : staticPod !== undefined ? { staticPod } : undefined,
-    healthy: options['healthy'] === true,
-    degraded: options['degraded'] === true,
-    dataMoved: options['dataMoved'] === true,
+    healthy: options.healthy === true,
+    degraded: options.degraded === true,
+    dataMoved: options.dataMoved === true,
     waitMs: durationOption(invocation, 'startTimeout', 1),
     platform: platform === 'auto' ? undefined : platform,
   };
@@ -145,7 +142,7 @@ function planCommandResult(request: ReplaceRequest, preview: ReplacePreview, dry
 
 /** RKE2 and k3s replace members themselves. The command only prints their procedure, and exits as refused. */
 function procedureCommandResult(
-  { context: { flagsFor = () => [] } }: Invocation,
+  { context: { flagsFor = () => [] } }: MemberInvocation,
   request: ReplaceRequest,
   { platform, reason, procedure }: NonNullable<ReplacePreview['managedBy']>,
   preview: ReplacePreview,

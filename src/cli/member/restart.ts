@@ -4,29 +4,30 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { planRestart } from '../../member/restart/restart.ts';
 import { refusedBy } from '../../member/rules.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { durationOption, listOption, textOption } from '../options.ts';
+import type { CommandResult } from '../command.ts';
+import type { MemberInvocation } from './flags.ts';
+import { durationOption } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
 import { chosenCluster } from '../selection.ts';
 import { gatesJson, gatesText } from './members.ts';
 
 const CATCH_UP_TIMEOUT_MS = 30 * 60_000;
 
-export async function restart(invocation: Invocation): Promise<CommandResult> {
+export async function restart(invocation: MemberInvocation): Promise<CommandResult> {
   const { arguments: args, options, loaded, context } = invocation;
   const cluster = chosenCluster(loaded);
-  const staticPod = textOption(invocation, 'staticPod');
+  const { staticPod } = options;
   const request = {
     cluster,
     member: args[1],
-    unit: textOption(invocation, 'unit'),
+    unit: options.unit,
     staticPod: staticPod && resolve(staticPod),
-    changes: listOption(invocation, 'set').map(changeOf),
+    changes: (options.set ?? []).map(changeOf),
     timeoutMs: durationOption(invocation, 'startTimeout', 1) ?? CATCH_UP_TIMEOUT_MS,
   };
   const plan = await planRestart(request, context);
   const { name, label, gates, edits } = plan;
-  const dryRun = options['dryRun'] === true;
+  const dryRun = options.dryRun === true;
   const json = (outcome: string): unknown => ({
     cluster,
     action: 'restart',

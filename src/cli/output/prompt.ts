@@ -4,6 +4,7 @@ import type { ReadStream, WriteStream } from 'node:tty';
 import { WardenError } from '../../errors.ts';
 import type { Invocation } from '../command.ts';
 import { printable } from './text.ts';
+import type { YES } from '../flags.ts';
 
 /**
  * Asks for confirmation before a change, unless `--yes` was given. `--json` implies a script, so there is no prompt.
@@ -12,12 +13,12 @@ import { printable } from './text.ts';
  * @throws WardenError `refused` without confirmation
  */
 export async function confirm(
-  { options, prompt, json }: Invocation,
+  { options, prompt, json }: Invocation<[typeof YES]>,
   what: string,
   question = `${what}?`,
   preview = '--dry-run',
 ): Promise<void> {
-  if (options['yes'] === true) return;
+  if (options.yes === true) return;
   if (prompt === undefined || json)
     throw new WardenError('refused', `confirmation required: ${what}`, { hint: `check the plan with ${preview}, then add --yes` });
   if (!(await prompt(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');

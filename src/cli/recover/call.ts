@@ -11,15 +11,17 @@ import type { Findings } from '../../recover/plan.ts';
 import { type RecoveryStep, runSteps, withHostState } from '../../recover/steps.ts';
 import { type Step, stepJson } from '../../step.ts';
 import { command } from '../../util/quote.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { flagOf, listOption } from '../options.ts';
+import type { CommandResult } from '../command.ts';
+import type { RecoverInvocation } from './flags.ts';
+import { flagOf } from '../options.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
 import { nextText, stepsText } from '../output/steps.ts';
 import { fields, labelled, render, type Text } from '../output/text.ts';
 import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
+import type { RestoreInvocation } from '../restore/flags.ts';
 
 export interface Call {
-  readonly invocation: Invocation;
+  readonly invocation: RecoverInvocation;
   readonly context: RecoverContext;
   /** As it is now. */
   readonly member: LocalMember;
@@ -30,8 +32,13 @@ export interface Call {
 
 export const SOURCE_OPTIONS = ['latest', 'at', 'revision', 'fromDataDir', 'onto'] as const;
 
+/** In `recover`, --member selects a member of this host, not the members to restore. */
+export function asRestore(invocation: RecoverInvocation): RestoreInvocation {
+  return { ...invocation, options: { ...invocation.options, member: undefined } };
+}
+
 /** Returns the source as the operator named it, or an empty string. */
-export function namedSourceOf({ arguments: args, options }: Invocation): string {
+export function namedSourceOf({ arguments: args, options }: RecoverInvocation): string {
   const flags = SOURCE_OPTIONS.flatMap((name) => {
     const value = options[name];
     return value === undefined ? [] : [`--${flagOf(name)}`, ...(typeof value === 'string' ? [value] : [])];
@@ -40,9 +47,9 @@ export function namedSourceOf({ arguments: args, options }: Invocation): string 
 }
 
 /** Returns the flags that a command on another host needs to reach the members. */
-export function remoteFlagsOf({ options }: Invocation): string[] {
+export function remoteFlagsOf({ options }: RecoverInvocation): string[] {
   const given = { directory: process.cwd(), stores: [] };
-  const selection = options['config'] === undefined && options['cacert'] !== undefined ? [] : ['config', 'cluster'];
+  const selection = options.config === undefined && options.cacert !== undefined ? [] : ['config', 'cluster'];
   return [...givenFlags(options, 'call', selection, given), ...givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given)];
 }
 
@@ -84,7 +91,7 @@ function jsonOf({ member, context, invocation }: Call, { action, steps, json }: 
   const { name, platform, dataDir } = member;
   return {
     action,
-    dryRun: invocation.options['dryRun'] === true,
+    dryRun: invocation.options.dryRun === true,
     cluster: context.cluster.name,
     member: { name, platform, dataDir },
     ...json,
@@ -110,9 +117,9 @@ export async function ask(
 ): Promise<CommandResult | OldMember[]> {
   const { invocation, context } = call;
   const { options, output, json } = invocation;
-  let lost = clusters.length === 0 ? [] : resolveLost(listOption(invocation, 'lost'), clusters, isResumed);
+  let lost = clusters.length === 0 ? [] : resolveLost(options.lost ?? [], clusters, isResumed);
   let refusal = findUndeclared(undeclared, lost);
-  if (options['dryRun'] === true)
+  if (options.dryRun === true)
     return {
       exitCode: refusal === undefined ? 0 : ERRORS.refused.exit,
       json: {
@@ -122,8 +129,8 @@ export async function ask(
       },
       text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
     };
-  if (!json && !(options['yes'] === true && options['quiet'] === true)) output.err(render(screenText(screen), output.errWidth));
-  const readInput = json || options['yes'] === true ? undefined : terminalInput(context.signal);
+  if (!json && !(options.yes === true && options.quiet === true)) output.err(render(screenText(screen), output.errWidth));
+  const readInput = json || options.yes === true ? undefined : terminalInput(context.signal);
   if (refusal !== undefined && readInput !== undefined) {
     // This clears the progress line.
     await output.write('');
@@ -152,7 +159,7 @@ export async function perform<Journal extends SavedJournal>(
   journal.flags ??= context.flagsFor?.('recover');
   // A log shows each finished step at once too, because the command may wait for other hosts.
   const progress: RecoverContext['progress'] = (event) => {
-    if (event.finished !== true || output.live || options['quiet'] === true) context.progress(event);
+    if (event.finished !== true || output.live || options.quiet === true) context.progress(event);
     else output.err(render(event.message, output.errWidth));
   };
   const outcome = await runSteps(steps, journal, { ...context, progress }).catch(async (error: unknown) => {
@@ -205,7 +212,7 @@ export function resultOf(call: Call, screen: Screen, { steps, warnings }: Proced
 /** For a run that has nothing to do. */
 export function healthyResult({ member, context, invocation }: Call, summary: string, notes: readonly string[]): CommandResult {
   const { name, platform, dataDir } = member;
-  const dryRun = invocation.options['dryRun'] === true;
+  const dryRun = invocation.options.dryRun === true;
   return {
     json: {
       action: 'none',

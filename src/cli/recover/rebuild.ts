@@ -13,9 +13,8 @@ import { cleanUpSteps, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import { type RebuildRequest, rebuildSteps } from '../../recover/rebuild.ts';
 import { refused } from '../../restore/errors.ts';
 import type { CommandResult } from '../command.ts';
-import { textOption } from '../options.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { ask, type Call, namedSourceOf, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { ask, type Call, namedSourceOf, perform, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
 
 export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest): Promise<CommandResult> {
@@ -45,25 +44,24 @@ export function requestOf(
   needsControlPlane: boolean,
 ): RebuildRequest {
   const controlPlane = {
-    newCa: invocation.options['newCa'] === true,
-    name: textOption(invocation, 'nodeName')?.trim().toLowerCase(),
-    address: textOption(invocation, 'apiserverAdvertiseAddress')
-      ?.replaceAll(/[[\]\s]/g, '')
-      .toLowerCase(),
+    newCa: invocation.options.newCa === true,
+    name: invocation.options.nodeName?.trim().toLowerCase(),
+    address: invocation.options.apiserverAdvertiseAddress?.replaceAll(/[[\]\s]/g, '').toLowerCase(),
   };
   const { stateDir } = context.config;
-  const fromDataDir = textOption(invocation, 'fromDataDir');
+  const { fromDataDir } = invocation.options;
   const own = fromDataDir !== undefined && resolve(fromDataDir) === member.dataDir ? { fromWalDir: member.walDir } : {};
   const named = namedSourceOf(invocation);
   // Here --etcd and --salvage also apply if the recovery chooses a disk by itself.
   const forAnyDisk = { ...(fromDataDir === undefined && { etcd: undefined }), ...(named === '' && { salvage: undefined }) };
-  const flags = { ...own, ...invocation.options, ...forAnyDisk };
+  const restore = asRestore(invocation);
+  const flags = { ...own, ...restore.options, ...forAnyDisk };
   const options = parseRestoreOptions({ ...invocation, options: flags }, context.cluster, stateDir);
   return {
     options: { ...options, owner: options.owner ?? member.owner },
     named,
-    applier: { ...etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir), ...salvageOf(invocation) },
-    elsewhere: searchOptionsOf(invocation).elsewhere,
+    applier: { ...etcdFor(invocation.options.etcd, context.cluster, stateDir), ...salvageOf(restore) },
+    elsewhere: searchOptionsOf(restore).elsewhere,
     flags: remoteFlagsOf(invocation),
     controlPlane: needsControlPlane ? controlPlane : undefined,
   };

@@ -22,14 +22,15 @@ import { HostStateError, withHostState } from '../../recover/steps.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { durationOption, flagOf, listOption, textOption } from '../options.ts';
+import type { CommandResult } from '../command.ts';
+import type { RecoverInvocation } from './flags.ts';
+import { durationOption, firstGiven } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { restore } from '../restore/restore.ts';
 import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS } from './call.ts';
+import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, asRestore } from './call.ts';
 import { join } from './join.ts';
 import { rebuild, requestOf, resume } from './rebuild.ts';
 import { nothingBroken, repair } from './repair.ts';
@@ -39,12 +40,12 @@ const DEFAULT_WAIT_MS = 30 * 60_000;
 
 type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>;
 
-export async function recover(invocation: Invocation): Promise<CommandResult> {
+export async function recover(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options, loaded, output } = invocation;
   refuseMixedModes(invocation);
-  const platform = textOption(invocation, 'platform')?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
-  if (options['manifest'] !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
-    return printPlan(invocation, `the platform is ${options['manifest'] === undefined ? platform : 'a StatefulSet'}`);
+  const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
+  if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
+    return printPlan(invocation, `the platform is ${options.manifest === undefined ? platform : 'a StatefulSet'}`);
   const withoutStores = (): Promise<CommandResult> => onHost(invocation, settingsForFile(loaded), { stores: [], catalog: undefined });
   if (!hasStores(loaded)) return withoutStores();
   let isListed = false;
@@ -62,26 +63,25 @@ export async function recover(invocation: Invocation): Promise<CommandResult> {
   );
   return fromStores.catch((error: unknown) => {
     const needsStores =
-      namedSourceOf(invocation) !== '' && options['fromDataDir'] === undefined && !/[/.]/.test(invocation.arguments[0] ?? '');
+      namedSourceOf(invocation) !== '' && options.fromDataDir === undefined && !/[/.]/.test(invocation.arguments[0] ?? '');
     if (isListed || needsStores || !(error instanceof WardenError) || ['interrupted', 'usage'].includes(error.code)) throw error;
     printNote(output, `continuing without the stores, which may hold newer data: ${error.message}`, 'warning');
     return withoutStores();
   });
 }
 
-function refuseMixedModes(invocation: Invocation): void {
+function refuseMixedModes(invocation: RecoverInvocation): void {
   const { options, arguments: args } = invocation;
-  const [mode, other] = ['join', 'undo'].filter((name) => options[name] !== undefined);
+  const [mode, other] = (['join', 'undo'] as const).filter((name) => options[name] !== undefined);
   if (other !== undefined) throw usageError('specify either --join or --undo, not both');
-  if (textOption(invocation, 'join')?.trim() === '') throw usageError('--join needs the host on which `etcd-warden recover` runs');
-  const misplaced = [...SOURCE_OPTIONS, 'survivor', 'salvage', ...(mode === 'join' ? ['lost'] : [])].find(
-    (name) => options[name] !== undefined,
-  );
-  if (mode !== undefined && (args[0] ?? misplaced) !== undefined)
-    throw usageError(`--${mode} does not work with ${args[0] ?? `--${flagOf(misplaced!)}`}`, 'only the first host chooses the data');
+  if (options.join?.trim() === '') throw usageError('--join needs the host on which `etcd-warden recover` runs');
+  const misplaced =
+    args[0] ?? firstGiven(options, [...SOURCE_OPTIONS, 'survivor', 'salvage', ...(mode === 'join' ? (['lost'] as const) : [])]);
+  if (mode !== undefined && misplaced !== undefined)
+    throw usageError(`--${mode} does not work with ${misplaced}`, 'only the first host chooses the data');
 }
 
-async function onHost(invocation: Invocation, settings: ClusterConfig | undefined, backups: Backups): Promise<CommandResult> {
+async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | undefined, backups: Backups): Promise<CommandResult> {
   const { options, loaded, context, output } = invocation;
   const { signal } = context;
   const isAmbiguous = loaded.selected.cluster === undefined && Object.keys(loaded.config.clusters).length > 1;
@@ -91,14 +91,14 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
   const instance = await chooseInstance(
     all,
     {
-      name: textOption(invocation, 'member'),
-      dataDir: textOption(invocation, 'dataDir'),
+      name: options.member,
+      dataDir: options.dataDir,
       clusterIds: backups.catalog && clusterIdsOf(backups.catalog),
       endpoints: loaded.hasConnection ? settings.endpoints : [],
     },
     signal,
   );
-  const mayRebuild = options['join'] === undefined && textOption(invocation, 'platform')?.toLowerCase() !== 'systemd';
+  const mayRebuild = options.join === undefined && options.platform?.toLowerCase() !== 'systemd';
   const newHost = instance === undefined && mayRebuild && (await hasKubeadm()) ? await readNewHostMember() : undefined;
   if (newHost === undefined) await refuseMaskedUnit(instance, signal);
   if (instance !== undefined && !isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
@@ -123,7 +123,7 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     ...withLocalTls(settings, connection),
     backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) },
   };
-  const ask = invocation.json || options['yes'] === true ? undefined : invocation.prompt;
+  const ask = invocation.json || options.yes === true ? undefined : invocation.prompt;
   const recovering: RecoverContext = {
     ...withCluster(context, cluster),
     inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask },
@@ -142,19 +142,19 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
       throw await withHostState(signal.aborted ? signal.reason : error, member, stopping, false);
     });
   };
-  return options['dryRun'] === true ? run() : withHostLock(own, run);
+  return options.dryRun === true ? run() : withHostLock(own, run);
 }
 
 async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
-  const joinHost = textOption(invocation, 'join')?.trim() ?? '';
-  const mode = options['undo'] === true ? 'undo' : joinHost === '' ? 'recover' : 'join';
+  const joinHost = options.join?.trim() ?? '';
+  const mode = options.undo === true ? 'undo' : joinHost === '' ? 'recover' : 'join';
   const request = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
   const survivors = request?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
-  const command = { mode, named: namedSourceOf(invocation), joinHost, lost: listOption(invocation, 'lost'), survivors } as const;
+  const command = { mode, named: namedSourceOf(invocation), joinHost, lost: options.lost ?? [], survivors } as const;
   const { plan, findings } = await planRun(
-    { ...host, command, member, journal, rebuild: request, degraded: options['degraded'] === true },
+    { ...host, command, member, journal, rebuild: request, degraded: options.degraded === true },
     context,
   );
   const call: Call = { ...given, findings };
@@ -171,15 +171,15 @@ async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanReques
 }
 
 /** For `recover`, the latest is the newest backup. A plan would take the newest disk instead, so it gets the backup's ID. */
-function planRestore(invocation: Invocation): Promise<CommandResult> {
-  const plan = (args: readonly string[], latest: unknown): Promise<CommandResult> =>
+function planRestore(invocation: RecoverInvocation): Promise<CommandResult> {
+  const plan = (args: readonly string[], latest: boolean | undefined): Promise<CommandResult> =>
     restore({
       ...invocation,
       arguments: args,
-      options: { ...invocation.options, latest, plan: true, timeout: undefined, member: undefined },
+      options: { ...asRestore(invocation).options, latest, plan: true, timeout: undefined },
     });
   const named = namedSourceOf(invocation);
-  if (named !== '--latest' && named !== 'latest') return plan(invocation.arguments, named === '' || invocation.options['latest']);
+  if (named !== '--latest' && named !== 'latest') return plan(invocation.arguments, named === '' || invocation.options.latest);
   const now = invocation.context.now();
   return withCatalog(invocation, ({ catalog }) => plan([chooseBackup(catalog, { latest: true }, now).backup.id], undefined), {
     quick: true,
@@ -188,11 +188,11 @@ function planRestore(invocation: Invocation): Promise<CommandResult> {
 }
 
 /** Other platforms keep their plans. */
-async function printPlan(invocation: Invocation, reason: string): Promise<CommandResult> {
+async function printPlan(invocation: RecoverInvocation, reason: string): Promise<CommandResult> {
   const { options } = invocation;
   const message = `\`recover\` works on kubeadm and systemd, and ${reason}`;
   const refusal = refused(message, 'follow `etcd-warden restore --latest --plan`');
-  if (options['join'] !== undefined || options['undo'] === true) throw refusal;
+  if (options.join !== undefined || options.undo === true) throw refusal;
   const { json, text } = await planRestore(invocation).catch((error: unknown) => {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
     throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? refusal.hint!);

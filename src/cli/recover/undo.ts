@@ -5,7 +5,6 @@ import { restartSteps } from '../../recover/next-steps.ts';
 import { readWritten, undoSteps, type WrittenSince } from '../../recover/undo.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import { listOption } from '../options.ts';
 import { count, type Text } from '../output/text.ts';
 import { ask, type Call, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 
@@ -16,7 +15,7 @@ export async function undo(call: Call, { cluster, undeclared, endsQuorum, again:
   const built = journal.mode === 'rebuild' ? journal : undefined;
   journal.done = journal.done.filter((name) => !repeated.includes(name));
   const written = built && cluster && (await readWritten(built, context));
-  const steps = undoSteps(journal, { lost: listOption(invocation, 'lost'), cluster, recorded: findings.recorded });
+  const steps = undoSteps(journal, { lost: invocation.options.lost ?? [], cluster, recorded: findings.recorded });
   const screen: Screen = {
     action: 'undo',
     headline: `Undo the ${built === undefined ? 'join' : 'recovery'} of ${member.name} that started at ${journal.stamp}.`,

@@ -8,25 +8,28 @@ import { findRestoreRecord } from '../../restore/check/find-record.ts';
 import { findRecordFile } from '../../restore/check/record-file.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { byName } from '../maintenance/plan.ts';
-import { durationOption, textOption } from '../options.ts';
+import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
 const EXIT_CODES = { restored: 0, agreed: 3, waiting: 1, inconclusive: 1, differs: 13 } as const;
 
-export async function check(invocation: Invocation): Promise<CommandResult> {
+export async function check(invocation: RestoreInvocation): Promise<CommandResult> {
   const { loaded, context } = invocation;
   const { signal, progress } = context;
   const cluster = clusterOf(context.config, chosenCluster(loaded));
   // Without a value, `--check` is `true` and means the configured endpoints.
-  const endpoints = (textOption(invocation, 'check') ?? '').split(/[\s,]+/).filter((each) => each !== '');
+  const endpoints = (typeof invocation.options.check === 'string' ? invocation.options.check : '')
+    .split(/[\s,]+/)
+    .filter((each) => each !== '');
   const access = { ...accessOf(cluster), ...(endpoints.length === 0 ? {} : { endpoints }) };
   const timeoutMs = durationOption(invocation, 'timeout') ?? CHECK_TIMEOUT_MS;
   const started = performance.now();
-  const path = textOption(invocation, 'record');
+  const path = invocation.options.record;
   const record =
     path === undefined
       ? await findRestoreRecord({ records: await loadRecords(invocation, cluster.restore.dataDir), access, signal, progress, timeoutMs })
@@ -36,8 +39,8 @@ export async function check(invocation: Invocation): Promise<CommandResult> {
 }
 
 /** Loads the restore records from the file next to the data directory and from the stores. */
-async function loadRecords(invocation: Invocation, configured: string | undefined): Promise<RestoreRecord[]> {
-  const dataDir = textOption(invocation, 'dataDir') ?? configured;
+async function loadRecords(invocation: RestoreInvocation, configured: string | undefined): Promise<RestoreRecord[]> {
+  const dataDir = invocation.options.dataDir ?? configured;
   const records: RestoreRecord[] = [];
   if (dataDir !== undefined) {
     const localRecord = await readRecord(`${dataDir.replace(/\/+$/u, '')}.restore.json`).catch((error: unknown) => {

@@ -7,12 +7,12 @@ import { exportPointInTime } from '../../backup/transfer/export-point-in-time.ts
 import type { Catalog } from '../../catalog/types.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
-import { textOption } from '../options.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/database/revision-bump.ts';
 import { reconstructionText } from '../../restore/from-data/reconstruction.ts';
 import { printNote } from '../output/terminal.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import { withChangeStores } from './change-stores.ts';
 import { etcdFor, salvageOf } from './options.ts';
@@ -21,7 +21,7 @@ import { selectorFor, type RecoveryPointSelector } from './recovery-point-select
 type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>, assurance?: string) => Promise<CommandResult>;
 
 export async function exportRecoveryPoint(
-  invocation: Invocation,
+  invocation: RestoreInvocation,
   backupSource: BackupSource & { readonly catalog: Catalog },
   reference: string,
   selection: RecoveryPointSelector,
@@ -57,9 +57,9 @@ export async function isDataDir(reference: string): Promise<boolean> {
   return (await stat(join(reference, 'member')).catch(() => undefined))?.isDirectory() === true;
 }
 
-export async function exportDataDir(invocation: Invocation, reference: string, save: Save): Promise<CommandResult> {
+export async function exportDataDir(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
-  const walDir = textOption(invocation, 'fromWalDir');
+  const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([
     import('../../restore/prepare.ts'),
     import('../../backup/transfer/export-point-in-time.ts'),
@@ -70,8 +70,8 @@ export async function exportDataDir(invocation: Invocation, reference: string, s
     planned: false,
     scanFirst: true,
   } as const;
-  const etcd = etcdFor(textOption(invocation, 'etcd'), settingsForFile(loaded), context.config.stateDir);
-  const onto = textOption(invocation, 'onto');
+  const etcd = etcdFor(invocation.options.etcd, settingsForFile(loaded), context.config.stateDir);
+  const { onto } = invocation.options;
   const saveAll = async (inputs: Parameters<typeof openMember>[1]): Promise<CommandResult> => {
     const salvage = salvageOf(invocation).salvage && { bump: DEFAULT_REVISION_BUMP };
     const source = await openMember({ ...location, ...etcd, onto, salvage }, inputs, context);

@@ -5,7 +5,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { KEYS_DIR } from '../../restore/plan/commands.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { readPortableSource } from './portable-flags.ts';
 
 /** The credentials that the SDKs read from the environment, by store type and credential name. */
@@ -21,7 +21,7 @@ const FROM_ENVIRONMENT: Readonly<Record<StoreConfig['type'], Readonly<Record<str
 
 export async function adaptToHosts(
   input: PlanInput,
-  invocation: Invocation,
+  invocation: RestoreInvocation,
   settings: ClusterConfig | undefined,
   prepared: PreparedRestore,
   inputs: RestoreInputs,

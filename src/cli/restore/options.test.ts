@@ -128,7 +128,7 @@ describe('restore flags', () => {
       etcdutl: 'e',
     };
     const { initialCluster, ...others } = flags;
-    expect(parse(flags, cluster)).toMatchObject({ members: { initialCluster }, ...others });
+    expect(parse({ ...flags, initialCluster: [initialCluster] }, cluster)).toMatchObject({ members: { initialCluster }, ...others });
     expect(parse({ initialCluster: ['m1=http://a:1,', 'm2=http://b:1'] }).members.initialCluster).toBe('m1=http://a:1,,m2=http://b:1');
   });
 });

@@ -10,10 +10,10 @@ import type { DataDirOptions, LogApplier } from '../../restore/from-data/data-di
 import { ANY_ETCD } from '../../restore/from-data/plan.ts';
 import type { RestoreOptions } from '../../restore/prepare.ts';
 import type { Content } from '../../restore/types.ts';
-import { choiceOption, flagOf, listOption, numberOption, revisionOption, textOption } from '../options.ts';
-import type { Invocation } from '../command.ts';
+import { choiceOption, firstGiven, flagOf, numberOption, revisionOption } from '../options.ts';
+import type { RestoreInvocation } from './flags.ts';
 
-type RestoreArgs = Pick<Invocation, 'arguments' | 'options'>;
+type RestoreArgs = Pick<RestoreInvocation, 'arguments' | 'options'>;
 
 /** This covers one week at 1500 writes per second, which is more than any cluster writes between the backup and the restore. */
 const TYPICAL_BUMP = 1_000_000_000n;
@@ -26,23 +26,22 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
   const { options } = given;
   const settings = cluster?.restore;
   const file = snapshotFileOf(given);
-  const revision = revisionOption(given);
-  const etcdutl = textOption(given, 'etcdutl') ?? settings?.etcdutl;
+  const revision = revisionOption(given, 'revision');
+  const etcdutl = options.etcdutl ?? settings?.etcdutl;
   const member = memberDirectory(given, cluster, stateDir);
   return {
     source:
       member !== undefined
         ? { member, revision }
         : file === undefined
-          ? { reference: given.arguments[0], latest: options['latest'] === true, at: textOption(given, 'at'), revision }
+          ? { reference: given.arguments[0], latest: options.latest === true, at: options.at, revision }
           : { file, revision },
-    store: textOption(given, 'store'),
+    store: options.store,
     members: {
-      // A repeated flag is parsed as a list.
-      initialCluster: textOption(given, 'initialCluster') ?? (listOption(given, 'initialCluster').join(',') || settings?.initialCluster),
-      members: [...listOption(given, 'member'), ...listOption(given, 'name')],
-      advertised: textOption(given, 'initialAdvertisePeerUrls'),
-      planOnly: options['plan'] === true || options['preview'] === true,
+      initialCluster: options.initialCluster?.join(',') || settings?.initialCluster,
+      members: [...(options.member ?? []), ...(options.name ?? [])],
+      advertised: options.initialAdvertisePeerUrls,
+      planOnly: options.plan === true || options.preview === true,
     },
     token: tokenOf(given),
     attempt: numberOption(given, 'attempt', 1) ?? 1,
@@ -52,23 +51,23 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
     content: {
       only: prefixesOf(given, 'only'),
       without: prefixesOf(given, 'without'),
-      defragmented: options['defragmented'] === true,
+      defragmented: options.defragmented === true,
       bump: bumpOf(given),
     },
-    etcdVersion: textOption(given, 'etcdVersion') ?? settings?.etcdVersion,
+    etcdVersion: options.etcdVersion ?? settings?.etcdVersion,
     builder: choiceOption(given, 'builder', ['auto', 'native', 'etcdutl']) ?? settings?.builder ?? 'auto',
     etcdutl: resolveBinary(etcdutl),
     platform: choiceOption(given, 'platform', ['auto', ...PLATFORMS, 'statefulset'] as const) ?? settings?.platform ?? 'auto',
-    replace: options['replace'] === true,
-    owner: textOption(given, 'owner'),
-    acceptSuspect: options['acceptSuspect'] === true,
-    skipHashCheck: options['skipHashCheck'] === true,
+    replace: options.replace === true,
+    owner: options.owner,
+    acceptSuspect: options.acceptSuspect === true,
+    skipHashCheck: options.skipHashCheck === true,
   };
 }
 
 /** @throws WardenError `usage` */
-export function searchOptionsOf(invocation: Invocation): SearchOptions {
-  return { isAssumed: !invocation.loaded.hasConnection, elsewhere: listOption(invocation, 'survivor').map(parseSurvivorArg) };
+export function searchOptionsOf({ loaded, options }: RestoreInvocation): SearchOptions {
+  return { isAssumed: !loaded.hasConnection, elsewhere: (options.survivor ?? []).map(parseSurvivorArg) };
 }
 
 /** A name without a slash is looked up on the PATH. */
@@ -80,31 +79,26 @@ function resolveBinary(name: string | undefined): string | undefined {
 function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): DataDirOptions | undefined {
   const path = pathOf(given, 'fromDataDir');
   const walDir = pathOf(given, 'fromWalDir');
-  const etcd = textOption(given, 'etcd');
+  const { options } = given;
+  const { etcd, onto } = options;
   if (path === undefined) {
     // A plan may choose a disk by itself.
-    const needsDisk = ['fromWalDir', 'etcd', 'onto', ...(given.options['plan'] === true ? [] : ['salvage'])];
-    const misplaced = needsDisk.find((name) => given.options[name] !== undefined);
+    const misplaced = firstGiven(options, ['fromWalDir', 'etcd', 'onto', ...(options.plan === true ? [] : (['salvage'] as const))]);
     if (misplaced === undefined) return undefined;
     throw usageError(
-      `--${flagOf(misplaced)} also needs --from-data-dir`,
+      `${misplaced} also needs --from-data-dir`,
       '--from-data-dir specifies the data directory of a member that is no longer running',
     );
   }
-  const onto = textOption(given, 'onto');
-  const other = given.arguments[0] ?? ['latest', 'at', 'store'].find((name) => given.options[name] !== undefined);
-  if (other !== undefined)
-    throw usageError(
-      'two sources were specified for the restore',
-      `specify either --from-data-dir or ${given.arguments[0] ?? `--${other}`}`,
-    );
+  const other = given.arguments[0] ?? firstGiven(options, ['latest', 'at', 'store']);
+  if (other !== undefined) throw usageError('two sources were specified for the restore', `specify either --from-data-dir or ${other}`);
   return {
     path: resolve(path),
     walDir: walDir === undefined ? undefined : resolve(walDir),
     ...etcdFor(etcd, cluster, stateDir),
     ...(onto === undefined ? {} : { onto }),
     ...salvageOf(given),
-    planned: given.options['plan'] === true,
+    planned: options.plan === true,
   };
 }
 
@@ -122,8 +116,8 @@ export function etcdFor(named: string | undefined, cluster: ClusterConfig | unde
 
 /** @throws WardenError `usage` */
 export function salvageOf({ options }: RestoreArgs): Pick<DataDirOptions, 'salvage'> {
-  if (options['salvage'] !== true) return {};
-  if (options['onto'] !== undefined)
+  if (options.salvage !== true) return {};
+  if (options.onto !== undefined)
     throw usageError(
       '--salvage does not work with --onto',
       '--onto uses nothing of the damaged database. Without it, the backups are still tried first',
@@ -134,22 +128,22 @@ export function salvageOf({ options }: RestoreArgs): Pick<DataDirOptions, 'salva
 /** Returns the snapshot file to restore, or undefined if a backup is restored. */
 export function snapshotFileOf({ arguments: [reference], options }: RestoreArgs): string | undefined {
   if (reference === undefined || !isFileReference(reference)) return undefined;
-  const other = ['latest', 'at', 'store'].find((name) => options[name] !== undefined);
+  const other = firstGiven(options, ['latest', 'at', 'store']);
   if (other === undefined) return reference;
-  throw usageError(`--${other} does not work with a file`, `${reference} is treated as a file because it contains a slash or a dot`);
+  throw usageError(`${other} does not work with a file`, `${reference} is treated as a file because it contains a slash or a dot`);
 }
 
 /** An empty prefix would match every key. */
 function prefixesOf(given: RestoreArgs, name: 'only' | 'without'): Buffer[] {
-  const prefixes = listOption(given, name);
+  const prefixes = given.options[name] ?? [];
   if (prefixes.includes('')) throw usageError(`--${name} needs a prefix that is not empty`);
   return prefixes.map((prefix) => Buffer.from(prefix));
 }
 
 function bumpOf(given: RestoreArgs): Content['bump'] {
   const by = revisionOption(given, 'bumpRevision');
-  const mark = given.options['markCompacted'] === true;
-  if (given.options['bump'] === false) {
+  const mark = given.options.markCompacted === true;
+  if (given.options.bump === false) {
     if (by === undefined && !mark) return 'none';
     throw usageError(`--no-bump does not work with --${by === undefined ? 'mark-compacted' : 'bump-revision'}`);
   }
@@ -160,18 +154,18 @@ function bumpOf(given: RestoreArgs): Content['bump'] {
 }
 
 function tokenOf(given: RestoreArgs): string | undefined {
-  const token = textOption(given, 'initialClusterToken');
+  const token = given.options.initialClusterToken;
   if (token === undefined) return undefined;
   if (token === '' || /[\s\0]/u.test(token))
     throw usageError('--initial-cluster-token must not be empty or contain spaces', 'without this flag, every host derives the same token');
-  if (given.options['attempt'] !== undefined)
+  if (given.options.attempt !== undefined)
     throw usageError('--attempt does not work with --initial-cluster-token', 'use a new token for each attempt');
   return token;
 }
 
 /** An empty path, for example from an unset environment variable, would resolve to the current directory. */
 function pathOf(given: RestoreArgs, name: 'dataDir' | 'walDir' | 'fromDataDir' | 'fromWalDir'): string | undefined {
-  const path = textOption(given, name);
+  const path = given.options[name];
   if (path !== '') return path;
   throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');
 }

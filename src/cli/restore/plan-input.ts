@@ -1,17 +1,17 @@
 /** Collects the flags that the commands in a restore plan repeat. */
 import { resolve } from 'node:path';
-import { flagOptions } from '../../config/options/flags.ts';
+import { camelCase, flagOptions } from '../../config/options/flags.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
 import type { Store } from '../../store/types.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 
 /** These flags are passed on to the commands in the plan. */
 export const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
 export const ETCD_ACCESS_FLAGS = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
 
-export function planFlagsOf({ options, loaded }: Pick<Invocation, 'options' | 'loaded'>, { stores }: RestoreInputs): PlanFlags {
+export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>, { stores }: RestoreInputs): PlanFlags {
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
     givenFlags(options, scope, names, { directory: process.cwd(), stores });
   return {
@@ -19,7 +19,7 @@ export function planFlagsOf({ options, loaded }: Pick<Invocation, 'options' | 'l
       ...given('call'),
       ...given('store'),
       ...given('cluster', BACKUP_READ_FLAGS),
-      ...(options['acceptUnsigned'] === true ? ['--accept-unsigned'] : []),
+      ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
     ],
     access: [...given('call', ['config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
     detectedTls: loaded.local === undefined ? [] : tlsFlagsOf(loaded.local),
@@ -45,9 +45,9 @@ const PLAN_FLAGS = [
 ];
 
 /** Returns the `restore` flags that another plan for the same StatefulSet also needs. */
-export function ownFlags(options: Invocation['options']): string[] {
+export function ownFlags(options: Readonly<Record<string, unknown>>): string[] {
   const flags = PLAN_FLAGS.flatMap((name) => {
-    const value = options[name.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
+    const value = options[camelCase(name)];
     if (value === undefined || value === false) return [];
     return value === true ? [`--${name}`] : (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, String(each)]);
   });
@@ -62,7 +62,7 @@ type FlagScope = 'call' | 'store' | 'cluster';
  * @param names defaults to all flags of the scope
  */
 export function givenFlags(
-  options: Invocation['options'],
+  options: Readonly<Record<string, unknown>>,
   scope: FlagScope,
   names: readonly string[] | undefined,
   { directory, stores }: { readonly directory: string; readonly stores: readonly Pick<Store, 'name' | 'kind' | 'location'>[] },

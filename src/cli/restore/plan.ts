@@ -10,7 +10,8 @@ import type { DataSource, RankedSources } from '../../restore/candidates/types.t
 import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
 import { STAGING_DIR } from '../../restore/plan/commands.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost } from './candidates-report.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
@@ -22,7 +23,7 @@ import { previewOptionsOf, previewResult } from './preview.ts';
 import type { GivenStatefulSet } from './statefulset.ts';
 
 export interface RestoreCall {
-  readonly invocation: Invocation;
+  readonly invocation: RestoreInvocation;
   readonly settings: ClusterConfig | undefined;
   readonly inputs: RestoreInputs;
   /** Set if the plan is for a StatefulSet. */

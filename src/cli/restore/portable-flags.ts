@@ -8,7 +8,7 @@ import type { ClusterConfig, Secret, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 
 export interface PortableSource {
   /** The flags for the cluster, the stores and the trusted signing keys. The only files that they name are CA files. */
@@ -21,7 +21,7 @@ export interface PortableSource {
 }
 
 export async function readPortableSource(
-  { loaded, options }: Pick<Invocation, 'loaded' | 'options'>,
+  { loaded, options }: Pick<RestoreInvocation, 'loaded' | 'options'>,
   settings: ClusterConfig | undefined,
   { request: { source } }: PreparedRestore,
   inputs: RestoreInputs,
@@ -41,8 +41,8 @@ export async function readPortableSource(
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
       ...(source.backup === undefined ? [] : ['--cluster', source.backup.cluster]),
       ...(settings?.signing.trusted ?? []).flatMap((key) => ['--signing-trusted', key]),
-      ...(options['includeDeleted'] === true ? ['--include-deleted'] : []),
-      ...(options['acceptUnsigned'] === true ? ['--accept-unsigned'] : []),
+      ...(options.includeDeleted === true ? ['--include-deleted'] : []),
+      ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
     ],
     stores,
     secrets: secrets.filter((each) => each === secrets.find(({ flag }) => flag === each.flag)),

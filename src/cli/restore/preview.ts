@@ -13,9 +13,10 @@ import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, indented, render, type Text, verbatim } from '../output/text.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from './plan-input.ts';
 import { narrow } from './plan-text.ts';
+import type { Invocation } from '../command.ts';
 
 /** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. */
 type Detail = 'names' | 'summary';
@@ -27,11 +28,11 @@ type Command = (args: readonly string[]) => string;
 const PREVIEW_TIMEOUT_MS = { names: 60_000, summary: 20_000 };
 const DEFAULT_NAME_LIMIT = 10;
 
-export function previewOptionsOf(detail: Detail, invocation: Invocation, settings: ClusterConfig | undefined): PreviewOptions {
+export function previewOptionsOf(detail: Detail, invocation: RestoreInvocation, settings: ClusterConfig | undefined): PreviewOptions {
   const limit = numberOption(invocation, 'limit', 0) ?? DEFAULT_NAME_LIMIT;
   return {
     keyPrefix: settings?.keyPrefix,
-    names: detail === 'summary' ? 0 : invocation.options['full'] === true ? Infinity : limit,
+    names: detail === 'summary' ? 0 : invocation.options.full === true ? Infinity : limit,
     timeoutMs: durationOption(invocation, 'timeout') ?? PREVIEW_TIMEOUT_MS[detail],
   };
 }

@@ -1,7 +1,7 @@
 /** Decides whether a restore may move existing data aside, and prompts for it. */
 import { refused } from '../../restore/errors.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { confirm } from '../output/prompt.ts';
 
 /**
@@ -9,12 +9,12 @@ import { confirm } from '../output/prompt.ts';
  * @throws WardenError `refused`
  */
 export async function confirmReplacement(
-  invocation: Invocation,
+  invocation: RestoreInvocation,
   { directories, doubts, warnings: [foreign] }: OldData,
   { source, isDirectoryNamed }: { readonly source: string; readonly isDirectoryNamed: boolean },
 ): Promise<void> {
   const { prompt, json, options } = invocation;
-  const isAsked = prompt !== undefined && !json && options['yes'] !== true;
+  const isAsked = prompt !== undefined && !json && options.yes !== true;
   if (foreign !== undefined && !isDirectoryNamed && !isAsked)
     throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
   if (prompt === undefined) return;

@@ -8,8 +8,8 @@ import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import { command } from '../../util/quote.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { textOption } from '../options.ts';
+import type { CommandResult } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { backupsOnDemand } from './base-backups.ts';
@@ -24,7 +24,7 @@ import { restoredJson, restoredText } from './restored.ts';
 
 const NO_BACKUPS = { stores: [], catalog: undefined };
 
-export async function restore(invocation: Invocation): Promise<CommandResult> {
+export async function restore(invocation: RestoreInvocation): Promise<CommandResult> {
   const pods = isStatefulSetPlan(invocation) ? await (await import('./statefulset.ts')).readStatefulSet(invocation) : undefined;
   const loadInputs = async (
     settings: ClusterConfig | undefined,
@@ -34,7 +34,7 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
     identities: await loadIdentities(settings),
     access: settings && accessOf(settings),
     isDetected: invocation.loaded.local !== undefined,
-    ask: invocation.json || invocation.options['yes'] === true ? undefined : invocation.prompt,
+    ask: invocation.json || invocation.options.yes === true ? undefined : invocation.prompt,
   });
   const { fromDataDir, onto } = invocation.options;
   if (snapshotFileOf(invocation) !== undefined || (fromDataDir !== undefined && onto === undefined)) {
@@ -57,7 +57,7 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
   );
   return fromBackups.catch(async (error: unknown) => {
     // Even without a store, a member may still have the data.
-    if (isListed || invocation.options['plan'] !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
+    if (isListed || invocation.options.plan !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
     const settings = settingsForFile(invocation.loaded);
     return dispatch({ invocation, settings, inputs: await loadInputs(settings, NO_BACKUPS), pods }, error);
   });
@@ -67,11 +67,11 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
 async function dispatch(call: RestoreCall, noBackupError?: WardenError): Promise<CommandResult> {
   const { invocation, settings } = call;
   const options = parseRestoreOptions(invocation, settings, invocation.context.config.stateDir);
-  if (invocation.options['preview'] === true) {
+  if (invocation.options.preview === true) {
     if (noBackupError !== undefined) throw noBackupError;
     return printPreview(call, call.pods?.podRestoreFor(options).restoreOptions ?? options);
   }
-  return invocation.options['plan'] === true ? printPlan(call, options, noBackupError) : restoreMembers(call, options);
+  return invocation.options.plan === true ? printPlan(call, options, noBackupError) : restoreMembers(call, options);
 }
 
 async function printPreview({ invocation, settings, inputs }: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
@@ -108,9 +108,9 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */
-function isStatefulSetPlan(invocation: Invocation): boolean {
+function isStatefulSetPlan(invocation: RestoreInvocation): boolean {
   const { options, loaded } = invocation;
-  if (options['plan'] !== true) return false;
-  const platform = textOption(invocation, 'platform')?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform;
-  return options['manifest'] !== undefined || platform === 'statefulset';
+  if (options.plan !== true) return false;
+  const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform;
+  return options.manifest !== undefined || platform === 'statefulset';
 }

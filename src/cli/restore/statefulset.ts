@@ -25,8 +25,7 @@ import type { StatefulSetInput, WardenContainer } from '../../restore/plan/state
 import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
-import { listOption, textOption } from '../options.ts';
-import type { Invocation } from '../command.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
 import { type PortableSource, readPortableSource } from './portable-flags.ts';
@@ -55,7 +54,7 @@ interface ManifestContents {
 const EXAMPLE_COMMAND = 'kubectl get statefulset NAME -n NAMESPACE -o yaml | etcd-warden restore --latest --plan --manifest -';
 
 /** @throws WardenError `usage` */
-export async function readStatefulSet(invocation: Invocation): Promise<GivenStatefulSet> {
+export async function readStatefulSet(invocation: RestoreInvocation): Promise<GivenStatefulSet> {
   const found = await loadManifests(invocation);
   return {
     unit: unitOf(found.set),
@@ -74,10 +73,10 @@ export async function readStatefulSet(invocation: Invocation): Promise<GivenStat
   };
 }
 
-async function loadManifests(invocation: Invocation): Promise<ManifestContents> {
+async function loadManifests(invocation: RestoreInvocation): Promise<ManifestContents> {
   const { context } = invocation;
-  const files = listOption(invocation, 'manifest');
-  const platform = textOption(invocation, 'platform') ?? 'auto';
+  const files = invocation.options.manifest ?? [];
+  const platform = invocation.options.platform ?? 'auto';
   if (!/^(?:auto|statefulset)$/i.test(platform))
     throw usageError(`--manifest does not work with --platform ${platform}`, '--manifest is for etcd in a StatefulSet: omit --platform');
   if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', EXAMPLE_COMMAND);
@@ -86,7 +85,7 @@ async function loadManifests(invocation: Invocation): Promise<ManifestContents> 
     objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
   const set = findEtcd(objects);
   const warden = findWardenContainer(objects, set);
-  const image = textOption(invocation, 'image') ?? warden?.image;
+  const image = invocation.options.image ?? warden?.image;
   if (image === undefined || image === '')
     throw usageError(
       'the manifest has no etcd-warden container, so the image for the Jobs is unknown',
@@ -144,7 +143,7 @@ function optionsForPods(restoreOptions: RestoreOptions, set: EtcdStatefulSet, { 
 }
 
 function inputOf(
-  invocation: Invocation,
+  invocation: RestoreInvocation,
   { set, warden, image }: ManifestContents,
   { members, pattern }: FoundMembers,
   prepared: PreparedRestore,
@@ -164,7 +163,7 @@ function inputOf(
     warden,
     image,
     owner: prepared.request.owner,
-    secret: textOption(invocation, 'credentials'),
+    secret: options.credentials,
     azureIdentity: portable.azureIdentity,
     flags,
     access,
@@ -175,7 +174,7 @@ function inputOf(
 
 /** The etcd-warden container has its own configuration, with its own stores and keys. */
 function readFlags(
-  { options, loaded }: Invocation,
+  { options, loaded }: RestoreInvocation,
   { stores }: RestoreInputs,
   warden: WardenContainer | undefined,
   portable: PortableSource,
@@ -187,7 +186,7 @@ function readFlags(
       warden.config,
       ...givenFlags(options, 'call', ['cluster', 'include-deleted'], given),
       ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given),
-      ...(options['acceptUnsigned'] === true ? ['--accept-unsigned'] : []),
+      ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
     ];
   return [
     ...portable.flags,

@@ -32,7 +32,8 @@ import { nextRuns, nextRunsText } from '../output/next-runs.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { changeLogNotes, windowText } from '../output/recovery-window.ts';
 import { chosenCluster, resolveCluster, requireStore } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult } from '../command.ts';
+import type { StatusInvocation } from './flags.ts';
 import { type ClusterReport, clusterText, readLeaderChanges, reportCluster, unhealthyMembers } from './cluster.ts';
 import { describeWork, firstBackupSince, readHolders, workText } from './holders.ts';
 import { findingsJson, findingsText, type Fault } from './findings-text.ts';
@@ -47,15 +48,15 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { sicknessOf } from '../../doctor/members/sickness.ts';
 
 /** If the members or the stores cannot be read, the result still contains the other parts. */
-export async function status(invocation: Invocation): Promise<CommandResult> {
+export async function status(invocation: StatusInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
-  if (options['watched'] === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
+  if (options.watched === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
   const startedMs = context.now().getTime();
   const isBackupsOff = !cluster.backup.enabled && loaded.selected.from.length === 0;
   // Both requests are shared, so that each member and each store is queried only once.
   const probing = probeCluster(accessOf(cluster), { signal: context.signal, logger: context.logger, reads: true });
-  const listing = options['clusterOnly'] === true || isBackupsOff ? undefined : listStores(invocation, cluster);
+  const listing = options.clusterOnly === true || isBackupsOff ? undefined : listStores(invocation, cluster);
   const listedBackups = listing?.then((both) => both.catalog);
   // Maintenance may finish before it awaits the backups. A failure is reported below.
   listedBackups?.catch(() => undefined);
@@ -239,7 +240,7 @@ function hasSchedule({ config, origins }: LoadedConfig, { name }: ClusterConfig)
 }
 
 async function listStores(
-  invocation: Invocation,
+  invocation: StatusInvocation,
   cluster: ClusterConfig,
 ): Promise<{ readonly catalog: Catalog; readonly changes: ClusterChanges | undefined; readonly hidden: readonly Finding[] }> {
   const { loaded, context } = invocation;

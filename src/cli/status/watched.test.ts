@@ -98,7 +98,7 @@ describe('watched clusters', () => {
     const main = { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 } };
     const configured = { ...config, clusters: { main } };
     writeFileSync(join(directory, 'config.yaml'), JSON.stringify(configured));
-    const watched = (flags = {}) => ask.run({ ...invocation(flags), options: { watched: true } });
+    const watched = (flags = {}) => ask.run({ ...invocation(flags), options: { watched: true } as Invocation['options'] });
     backUp('main');
     expect(rendered(await watched())).toEqual({ exitCode: 0, text: 'no other cluster has backups in the stores' });
     backUp('payments');

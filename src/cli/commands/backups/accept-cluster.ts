@@ -5,15 +5,14 @@ import type { ClusterConfig } from '../../../config/types.ts';
 import { asError, WardenError, usageError } from '../../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
-import { ETCD_FLAGS } from '../../flags.ts';
-import { textOption } from '../../options.ts';
+import { CLUSTER_ID, ETCD_FLAGS, REASON } from '../../flags.ts';
 import { withCatalog, chosenCluster, hasStores } from '../../selection.ts';
-import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterOf } from '../../../store/stores.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.\nIf a recovery is contested, this command decides for the cluster at the endpoints, and supersedes the other. That needs no store.',
   exitCodes: FACT_EXIT_CODES,
@@ -21,11 +20,7 @@ export const definition: CommandDefinition = {
     ['etcd-warden accept-cluster --cluster prod --reason "restored on 22 November"', 'the stores record the reason'],
     ['etcd-warden accept-cluster --voters 1', 'a recovered cluster stays at one member'],
   ],
-  options: [
-    ['--reason <text>', 'why this is the correct cluster'],
-    ['--cluster-id <id>', 'after a recovery: the cluster to keep, even if it is superseded'],
-    ['--voters <count>', 'after a restore: accept that the cluster has only this many voters'],
-  ],
+  options: [REASON, CLUSTER_ID, ['--voters <count>', 'after a restore: accept that the cluster has only this many voters']],
   shows: ETCD_FLAGS,
   uses: ['stores'],
   connects: () => true,
@@ -33,7 +28,7 @@ export const definition: CommandDefinition = {
   watchedPrefixes: true,
   run: async (invocation) => {
     const { loaded } = invocation;
-    const [voters, chosen] = [textOption(invocation, 'voters'), textOption(invocation, 'clusterId')];
+    const [voters, chosen] = [invocation.options.voters, invocation.options.clusterId];
     if (voters !== undefined && chosen !== undefined)
       throw usageError('--voters and --cluster-id cannot be combined', 'choose the cluster first');
     const { acceptVoters, chooseCluster } = await import('../../accept-recovery.ts');
@@ -47,10 +42,13 @@ export const definition: CommandDefinition = {
     const isAskedFirst = isNamed || chosen !== undefined || !hasStores(loaded);
     return (isAskedFirst ? await choose() : undefined) ?? acceptGeneration(invocation, isAskedFirst ? undefined : choose);
   },
-};
+});
 
 /** @param choose decides a contested recovery */
-function acceptGeneration(invocation: Invocation, choose: (() => Promise<CommandResult | undefined>) | undefined): Promise<CommandResult> {
+function acceptGeneration(
+  invocation: Invocation<[typeof REASON]>,
+  choose: (() => Promise<CommandResult | undefined>) | undefined,
+): Promise<CommandResult> {
   return withCatalog(invocation, async ({ stores, cluster, settings, catalog }) => {
     const { backups, generations, seams } = catalog;
     const newest = currentGeneration(generations);
@@ -86,7 +84,7 @@ function acceptGeneration(invocation: Invocation, choose: (() => Promise<Command
         kind: 'restore',
         lineage: IMPORTED_LINEAGE,
         clusterId: running.clusterId,
-        reason: textOption(invocation, 'reason') ?? running.reason,
+        reason: invocation.options.reason ?? running.reason,
       } as const;
       return factResult(
         { ...json, accepted, next: running },
@@ -95,7 +93,7 @@ function acceptGeneration(invocation: Invocation, choose: (() => Promise<Command
       );
     }
     const backup = backups.findLast(({ manifest }) => manifest.lineage === lineage)!.id;
-    const reason = textOption(invocation, 'reason');
+    const { reason } = invocation.options;
     const fact = { kind: 'accept', lineage, clusterId, backup, ...(reason === undefined ? {} : { reason }) } as const;
     return factResult(
       json,

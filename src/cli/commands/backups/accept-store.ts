@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { WardenError, usageError } from '../../../errors.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     "The state directory records which backups a local store contained. If they disappear, the disk is probably not mounted. Backups to this store then fail with `store-missing` instead of filling the disk under the mount point.\nUse this command only if the store is meant to be empty, for example on a new disk. It deletes nothing. If the directory contains backups, the command only clears the warning about other backups under the mount point.\nSTORE is a store name from the configuration, or a path. The command must use the daemon's state directory: the error message shows the full command.",
   examples: [
@@ -33,4 +33,4 @@ export const definition: CommandDefinition = {
       text: `${path} is now allowed to be empty; ${contents} no longer expected`,
     };
   },
-};
+});

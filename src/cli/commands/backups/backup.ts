@@ -6,16 +6,27 @@ import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
-import { ETCD_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE } from '../../flags.ts';
-import { textOption } from '../../options.ts';
+import { ACCEPT_CLUSTER, ETCD_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE } from '../../flags.ts';
 import { hintLine } from '../../output/hint.ts';
 import { count, indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
-import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { confirmPeriods, pruneText } from './prune.ts';
 
-export const definition: CommandDefinition = {
+const FLAGS = [
+  ['--label <text>', 'text to store with the backup'],
+  ['--prune', 'after the backup, remove backups that no retention rule keeps; without any rule, all are kept'],
+  YES,
+  ACCEPT_CLUSTER,
+  ['--accept-less-protection', 'stop warning that backups lack the encryption, signature or host files of earlier ones'],
+  ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
+  TERMINATION_MESSAGE,
+] as const;
+
+type BackupInvocation = Invocation<typeof FLAGS>;
+
+export const definition = defineCommand({
   description:
     'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.',
   exitCodes: {
@@ -33,15 +44,7 @@ export const definition: CommandDefinition = {
     ['etcd-warden backup --to s3://bucket/prefix --label before-upgrade', 'to S3, with the standard AWS credentials'],
     ['etcd-warden backup --cluster prod --prune', 'with a configuration file; then remove old backups'],
   ],
-  options: [
-    ['--label <text>', 'text to store with the backup'],
-    ['--prune', 'after the backup, remove backups that no retention rule keeps; without any rule, all are kept'],
-    YES,
-    ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'],
-    ['--accept-less-protection', 'stop warning that backups lack the encryption, signature or host files of earlier ones'],
-    ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
-    TERMINATION_MESSAGE,
-  ],
+  options: FLAGS,
   shows: [
     ...ETCD_FLAGS,
     'member',
@@ -60,8 +63,8 @@ export const definition: CommandDefinition = {
     const { loaded, context, output } = invocation;
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
-    if (invocation.options['prune'] === true) await confirmPeriods(invocation, cluster.name);
-    const metricsFile = textOption(invocation, 'metricsFile');
+    if (invocation.options.prune === true) await confirmPeriods(invocation, cluster.name);
+    const { metricsFile } = invocation.options;
     // Metrics and the heartbeat only report on the backup, so their failure does not fail the backup.
     const writeMetrics = async (outcome: BackupResult | Error, maxAgeMs?: number): Promise<void> => {
       if (metricsFile === undefined) return;
@@ -70,7 +73,7 @@ export const definition: CommandDefinition = {
         printNote(output, asError(error).message),
       );
     };
-    const messageFile = textOption(invocation, 'terminationMessage');
+    const messageFile = invocation.options.terminationMessage;
     const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
       if (messageFile === undefined) return;
       const { writeTerminationMessage } = await import('../../termination-message.ts');
@@ -99,21 +102,21 @@ export const definition: CommandDefinition = {
     }
     return backupCommandResult(result, prune, newStores, invocation);
   },
-};
+});
 
-async function takeBackup(cluster: string, invocation: Invocation): Promise<BackupAndPruning> {
+async function takeBackup(cluster: string, invocation: BackupInvocation): Promise<BackupAndPruning> {
   const { options, context } = invocation;
   const { backUpWithoutDaemon } = await import('../../../backup/without-daemon.ts');
   return backUpWithoutDaemon(
     {
       cluster,
-      label: textOption(invocation, 'label'),
-      acceptCluster: options['acceptCluster'] === true,
-      acceptLessProtection: options['acceptLessProtection'] === true,
+      label: options.label,
+      acceptCluster: options.acceptCluster === true,
+      acceptLessProtection: options.acceptLessProtection === true,
       onNewGeneration: 'refuse',
       manual: true,
     },
-    { prune: options['prune'] === true },
+    { prune: options.prune === true },
     context,
   );
 }
@@ -129,7 +132,7 @@ function backupCommandResult(
   result: BackupResult,
   prune: PruneResult | Error | undefined,
   newStores: readonly string[],
-  { options }: Invocation,
+  { options }: BackupInvocation,
 ): CommandResult {
   return {
     exitCode: exitCodeOf(result, prune),
@@ -137,7 +140,7 @@ function backupCommandResult(
     text: [
       backupText(result, newStores),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
-      options['prune'] === true && prune === undefined && '  not pruned, because the new backup is not on every store',
+      options.prune === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
   };
 }

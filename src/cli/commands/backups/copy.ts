@@ -9,9 +9,9 @@ import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
 import { resolveCluster, clusterSettings, withCopyStores } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
@@ -25,7 +25,7 @@ export const definition: CommandDefinition = {
   async run(invocation) {
     const { arguments: args, options, context, loaded, output } = invocation;
     const [id] = args;
-    if ((id === undefined) === (options['missing'] !== true))
+    if ((id === undefined) === (options.missing !== true))
       throw usageError(
         'specify either a backup ID or --missing',
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
@@ -65,7 +65,7 @@ export const definition: CommandDefinition = {
       };
     });
   },
-};
+});
 
 /** `latest` and times refer to backups on the source stores, not to newer backups on the destination. */
 function onSources(catalog: Catalog, sources: readonly Store[], id: string): Catalog {

@@ -3,9 +3,9 @@ import { retentionView } from '../../../catalog/retention-view.ts';
 import { WardenError } from '../../../errors.ts';
 import { guardsAgainst } from '../../../retention/apply.ts';
 import { storesNamed, withCatalog } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
   exitCodes: { 3: 'a store does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
@@ -82,4 +82,4 @@ export const definition: CommandDefinition = {
         }),
       };
     }),
-};
+});

@@ -5,11 +5,10 @@ import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { NAME } from '../../../format/object-keys.ts';
 import { withStores } from '../../../store/stores.ts';
 import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
-import { textOption } from '../../options.ts';
 import { otherClustersHint, requiredStores } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Marks a cluster as decommissioned, so that daemons with `watch` no longer expect new backups of it. The dismissal is recorded in the stores, or on this host if the stores are read-only.\nExisting backups are kept. If the cluster writes to the stores again, the daemons resume watching it.',
   exitCodes: FACT_EXIT_CODES,
@@ -38,7 +37,7 @@ export const definition: CommandDefinition = {
       ]);
       const catalog = await loadCatalog(stores, cluster, context);
       const newest = catalog.backups.at(-1);
-      const reason = textOption(invocation, 'reason');
+      const { reason } = invocation.options;
       const json = { cluster: fullName, dismissed: true, newest: newest?.id ?? null };
       if (dismissalOf(catalog) !== undefined) return { json: { ...json, stores: [] }, text: `${fullName} is already dismissed` };
       if (newest === undefined && !(await wasWatched(config.stateDir, fullName)))
@@ -74,7 +73,7 @@ export const definition: CommandDefinition = {
       );
     });
   },
-};
+});
 
 /** A watched cluster may have no backups left. */
 async function wasWatched(stateDir: string, cluster: string): Promise<boolean> {

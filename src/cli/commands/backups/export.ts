@@ -6,18 +6,33 @@ import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
-import { revisionOption, textOption } from '../../options.ts';
+import { revisionOption } from '../../options.ts';
 import { nullable } from '../../output/json.ts';
 import { printNote } from '../../output/terminal.ts';
 import { count } from '../../output/text.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
-import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 
 const STDOUT = '-';
 /** Other tools restore what this command exports, so the backup must have a trusted signature. */
 const SIGNED = { signed: true };
 
-export const definition: CommandDefinition = {
+const FLAGS = [
+  ['--files <directory>', 'export the files that were stored with the backup to this directory'],
+  ['--keep-setuid', 'with --files: also keep the setuid and setgid bits (needs root)'],
+  ['--force', 'replace existing files'],
+  ACCEPT_UNSIGNED,
+  AT,
+  ['--revision <revision>', 'export the data as of this revision'],
+  FROM_WAL_DIR,
+  WAL_REPLAY_ETCD,
+  ONTO_BACKUP,
+  SALVAGE,
+] as const;
+
+type ExportInvocation = Invocation<typeof FLAGS>;
+
+export const definition = defineCommand({
   description:
     'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup.files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
@@ -31,26 +46,15 @@ export const definition: CommandDefinition = {
     ['etcd-warden export latest --files - | tar --list --verbose', 'only list the files'],
     ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30', 'the data at this point in time (needs the change log)'],
   ],
-  options: [
-    ['--files <directory>', 'export the files that were stored with the backup to this directory'],
-    ['--keep-setuid', 'with --files: also keep the setuid and setgid bits (needs root)'],
-    ['--force', 'replace existing files'],
-    ACCEPT_UNSIGNED,
-    AT,
-    ['--revision <revision>', 'export the data as of this revision'],
-    FROM_WAL_DIR,
-    WAL_REPLAY_ETCD,
-    ONTO_BACKUP,
-    SALVAGE,
-  ],
+  options: FLAGS,
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
   uses: ['stores'],
   async run(invocation) {
     const { json, output, context, loaded } = invocation;
     const [reference = '', path = ''] = invocation.arguments;
-    const directory = textOption(invocation, 'files');
+    const directory = invocation.options.files;
     if (directory !== undefined) return saveFiles(invocation, reference, directory);
-    if (invocation.options['keepSetuid'] === true) throw usageError('--keep-setuid works only with --files');
+    if (invocation.options.keepSetuid === true) throw usageError('--keep-setuid works only with --files');
     if (path === '')
       throw usageError(
         'the name of the output file is missing',
@@ -67,9 +71,9 @@ export const definition: CommandDefinition = {
       import('../../../inspect/open.ts'),
       import('../../../backup/transfer/export.ts'),
     ]);
-    const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
+    const selection = { at: invocation.options.at, revision: revisionOption(invocation, 'revision') };
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
-    if (invocation.options['salvage'] === true && !isDisk)
+    if (invocation.options.salvage === true && !isDisk)
       throw usageError(`--salvage needs a data directory, and ${reference} is none`, "specify the directory from etcd's --data-dir flag");
     if (isFileReference(reference)) {
       if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
@@ -105,7 +109,7 @@ export const definition: CommandDefinition = {
       SIGNED,
     );
   },
-};
+});
 
 interface SnapshotToSave {
   readonly bytes: number;
@@ -117,7 +121,7 @@ interface SnapshotToSave {
 }
 
 async function save(
-  { output, options }: Invocation,
+  { output, options }: ExportInvocation,
   path: string,
   { bytes: expectedBytes, suspect, signed, assurance = 'verified' }: SnapshotToSave,
   work: (sink: ExportSink) => Promise<ExportResult>,
@@ -138,7 +142,7 @@ async function save(
     }
   }
   const { createExportFile } = await import('../../../backup/transfer/export-file.ts');
-  const force = options['force'] === true;
+  const force = options.force === true;
   const manifestPath = signed === undefined ? undefined : `${path}.manifest.json`;
   const file = await createExportFile(path, { force, expectedBytes });
   try {
@@ -167,9 +171,9 @@ async function save(
   }
 }
 
-async function saveFiles(invocation: Invocation, reference: string, directory: string): Promise<CommandResult> {
+async function saveFiles(invocation: ExportInvocation, reference: string, directory: string): Promise<CommandResult> {
   const { json, output, context, options } = invocation;
-  if (invocation.arguments.length > 1 || options['at'] !== undefined || options['revision'] !== undefined)
+  if (invocation.arguments.length > 1 || options.at !== undefined || options.revision !== undefined)
     throw usageError('--files takes only a backup ID', 'export the snapshot with a separate command');
   const [{ isFileReference }, { openFiles, unpackArchive }] = await Promise.all([
     import('../../../inspect/open.ts'),
@@ -191,8 +195,8 @@ async function saveFiles(invocation: Invocation, reference: string, directory: s
         return {};
       }
       const done = await unpackArchive(archive, directory, {
-        force: options['force'] === true,
-        keepSetuid: options['keepSetuid'] === true,
+        force: options.force === true,
+        keepSetuid: options.keepSetuid === true,
         signal: context.signal,
       });
       const { files, bytes, notOwned, withoutSetuid } = done;
@@ -203,7 +207,7 @@ async function saveFiles(invocation: Invocation, reference: string, directory: s
           notOwned > 0 &&
             `the owner of ${notOwned} ${notOwned === 1 ? 'file or directory' : 'files and directories'} could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
-            `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
+            `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options.keepSetuid === true ? '' : ', or export the files with --keep-setuid'}`,
           'compare the files with those on the host before you copy them into place: some are specific to one host',
         ],
       };

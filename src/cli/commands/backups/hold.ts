@@ -1,10 +1,9 @@
 import { findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult, factContext } from '../../facts.ts';
-import { textOption } from '../../options.ts';
 import { withCatalog } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Protects a backup from pruning and deletion until you run `release`, regardless of the retention rules. The hold is recorded in the stores, so it applies to every daemon.',
   exitCodes: FACT_EXIT_CODES,
@@ -17,8 +16,8 @@ export const definition: CommandDefinition = {
     withCatalog(invocation, async ({ stores, catalog }) => {
       const { holdBackup } = await import('../../../catalog/removal/hold.ts');
       const backup = findBackup(catalog, invocation.arguments[0]!);
-      const reason = textOption(invocation, 'reason') ?? '';
+      const reason = invocation.options.reason ?? '';
       const outcomes = await holdBackup(stores, backup, reason, factContext(invocation, backup.cluster));
       return factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
     }),
-};
+});

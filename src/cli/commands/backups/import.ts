@@ -2,15 +2,14 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ImportLine } from '../../../backup/transfer/import.ts';
 import { errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
 import { clusterOf, withStores } from '../../../store/stores.ts';
-import { textOption } from '../../options.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { type Column, table } from '../../output/table.ts';
 import { count, type Text } from '../../output/text.ts';
 import { quote } from '../../../util/quote.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
   exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
@@ -31,13 +30,13 @@ export const definition: CommandDefinition = {
       import('../../../backup/transfer/import-time.ts'),
       import('../../../backup/transfer/import.ts'),
     ]);
-    const text = textOption(invocation, 'time');
+    const text = invocation.options.time;
     const time = text === undefined ? undefined : parseTimeOption(text, context.now());
     if (time !== undefined && files.length > 1) throw usageError('--time works only with a single file', 'import the files one by one');
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
     const { name, encryption, backup } = cluster;
-    const label = textOption(invocation, 'label');
+    const { label } = invocation.options;
     const request = { cluster: name, time, files, label, recipients: encryption.recipients, identities: await loadIdentities(cluster) };
     return withStores(loaded.config, backup.stores, context.logger, async (stores) => {
       const lines: Line[] = [];
@@ -58,7 +57,7 @@ export const definition: CommandDefinition = {
       };
     });
   },
-};
+});
 
 type Line =
   | ImportLine

@@ -10,7 +10,7 @@ import { table } from '../../output/table.ts';
 import { labelled } from '../../output/text.ts';
 import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
 import { withCatalog } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
 /**
  * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
@@ -30,7 +30,7 @@ export async function describeMissingBackups(cluster: string, stores: readonly S
   return [`no backups of ${cluster} in ${locations.join(', ')}`, ...hints];
 }
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups.md explains the columns.',
   examples: [
@@ -94,4 +94,4 @@ export const definition: CommandDefinition = {
       },
       { quick: true, hidden: true },
     ),
-};
+});

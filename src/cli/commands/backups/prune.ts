@@ -8,9 +8,9 @@ import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
 import { count, type Text } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
-import type { CommandDefinition, Invocation } from '../../command.ts';
+import { defineCommand, type Invocation } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed. A store with its own rules follows those.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots. A backup that another store lacks and would keep stays until space runs short.',
   exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so only stores that are short of space were pruned' },
@@ -30,7 +30,7 @@ export const definition: CommandDefinition = {
           'add it to the configuration file, or use rules such as --keep-last without a file',
         );
       const { pruneCluster } = await import('../../../backup/cleanup/prune.ts');
-      const dryRun = invocation.options['dryRun'] === true;
+      const dryRun = invocation.options.dryRun === true;
       if (!dryRun) await confirmPeriods(invocation, settings.name);
       const result = await pruneCluster(stores, cluster, settings.retention, { dryRun }, invocation.context);
       return {
@@ -43,7 +43,7 @@ export const definition: CommandDefinition = {
         text: pruneText(result),
       };
     }),
-};
+});
 
 /** At a terminal, asks before a period such as `6m` removes backups. Scripts get only the warning, so that they keep working. */
 export async function confirmPeriods(invocation: Invocation, cluster: string): Promise<void> {

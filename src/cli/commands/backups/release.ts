@@ -1,9 +1,9 @@
 import { findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, that generation is no longer protected either.',
   exitCodes: FACT_EXIT_CODES,
@@ -24,4 +24,4 @@ export const definition: CommandDefinition = {
       const generation = releasedGeneration === undefined ? '' : `, and so is its generation ${releasedGeneration}`;
       return factResult({ id, held: false, releasedGeneration: releasedGeneration ?? null }, `${id} is released${generation}`, outcomes);
     }),
-};
+});

@@ -3,9 +3,9 @@ import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { backupJson } from '../../output/backups.ts';
 import { indented, type Text } from '../../output/text.ts';
 import { withCatalog } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description: 'Shows everything that is known about a backup: its manifest, copies, checks and holds.',
   examples: [['etcd-warden show latest --from s3://bucket/prefix', 'the newest backup']],
   uses: ['stores'],
@@ -22,7 +22,7 @@ export const definition: CommandDefinition = {
       const json = { ...backupJson(backup), ...needs, manifest: backup.manifest };
       return { json, text: describe(json) };
     }),
-};
+});
 
 /** Formats nested data as indented `name: value` lines. */
 function describe(value: object): Text {

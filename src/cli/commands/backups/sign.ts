@@ -7,9 +7,9 @@ import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
 import { count, labelled, render } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Signs backups that signing.key has not signed: older backups, or those signed by a key that you are rotating out. The snapshots are not read. By signing, you vouch for these backups, so review the list before you confirm.\nWithout an ID, the command signs all such backups, and previously accepted generations. docs/signing.md explains the keys.',
   exitCodes: { ...FACT_EXIT_CODES, 14: 'not confirmed, or the manifests of the backup differ between stores' },
@@ -62,8 +62,8 @@ export const definition: CommandDefinition = {
         return { json: { ...result, signed: [] }, text: [`nothing to sign: this key has signed ${done}`, labelled('note', notes)] };
       }
       const listed = table(COLUMNS, usable);
-      if (options['dryRun'] === true) return { json: { ...result, signed: [], unsigned: ids }, text: [listed, labelled('note', notes)] };
-      if (!json && options['yes'] !== true) output.err(render([listed, labelled('note', notes)], output.errWidth));
+      if (options.dryRun === true) return { json: { ...result, signed: [], unsigned: ids }, text: [listed, labelled('note', notes)] };
+      if (!json && options.yes !== true) output.err(render([listed, labelled('note', notes)], output.errWidth));
       await confirm(invocation, `sign ${count(usable.length, 'backup')}`, `sign ${count(usable.length, 'backup')} of ${cluster} as yours?`);
       const facts = { ...factContext(invocation, cluster), signer };
       const failed = new Set<string>();
@@ -77,7 +77,7 @@ export const definition: CommandDefinition = {
         text: [`signed ${count(ids.length, 'backup')} of ${cluster}`, [...failed], labelled('note', notes)],
       };
     }),
-};
+});
 
 const COLUMNS: readonly Column<UnsignedBackup>[] = [
   { title: 'ID', value: ({ backup }) => backup.id },

@@ -6,16 +6,26 @@ import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
 import type { VerifiedFile } from '../../../verify/verify-file.ts';
 import type { VerifyLine } from '../../../verify/verify.ts';
-import { choiceOption, flagOf } from '../../options.ts';
+import { choiceOption, firstGiven } from '../../options.ts';
 import { type Column, table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
-import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
 type Level = (typeof LEVELS)[number];
 
-export const definition: CommandDefinition = {
+const FLAGS = [
+  ['--latest', 'verify the newest backup (default)'],
+  ['--all', 'verify every backup'],
+  ['--store <name>', 'verify only the copies on this store'],
+  ['--level <level>', 'stored, content or proved (default: the highest possible level)'],
+  ['--repair-index', 'also rebuild the key index of each intact backup'],
+] as const;
+
+type VerifyInvocation = Invocation<typeof FLAGS>;
+
+export const definition = defineCommand({
   description:
     'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: {
@@ -28,13 +38,7 @@ export const definition: CommandDefinition = {
     ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without an encryption key'],
     ['etcd-warden verify ./snapshot.db', 'an etcdctl snapshot'],
   ],
-  options: [
-    ['--latest', 'verify the newest backup (default)'],
-    ['--all', 'verify every backup'],
-    ['--store <name>', 'verify only the copies on this store'],
-    ['--level <level>', 'stored, content or proved (default: the highest possible level)'],
-    ['--repair-index', 'also rebuild the key index of each intact backup'],
-  ],
+  options: FLAGS,
   shows: ['identity-file'],
   uses: ['stores'],
   changes: true,
@@ -43,31 +47,35 @@ export const definition: CommandDefinition = {
     const { options } = invocation;
     const [reference] = invocation.arguments;
     const level = choiceOption(invocation, 'level', LEVELS);
-    if ([reference, options['latest'], options['all']].filter((choice) => choice !== undefined).length > 1)
+    if ([reference, options.latest, options.all].filter((choice) => choice !== undefined).length > 1)
       throw usageError('specify only one of a backup ID, --latest and --all');
     const { isFileReference } = await import('../../../inspect/open.ts');
     if (reference !== undefined && isFileReference(reference)) return verifyPlainFile(reference, invocation, level);
     return verifyBackups(invocation, reference, level);
   },
-};
+});
 
-async function verifyBackups(invocation: Invocation, reference: string | undefined, level: Level | undefined): Promise<CommandResult> {
+async function verifyBackups(
+  invocation: VerifyInvocation,
+  reference: string | undefined,
+  level: Level | undefined,
+): Promise<CommandResult> {
   const { options, context } = invocation;
   const [{ loadCatalog }, { verifyCopy }] = await Promise.all([import('../../../catalog/load.ts'), import('../../../verify/verify.ts')]);
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
     const identities = await loadIdentities(settings);
     // Manifests are verified too, so they must not come from the cache. Any backup may match a time.
-    const reread = options['all'] === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
+    const reread = options.all === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
     const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments, reread });
     const lines: Line[] = [];
     const unread: Anomaly[] = [];
     for (const store of stores) {
-      const backups = selectBackups(catalog, store, reference, options['all'] === true);
-      unread.push(...unusableManifestsOn(store, catalog, backups, reference, options['all'] === true));
+      const backups = selectBackups(catalog, store, reference, options.all === true);
+      unread.push(...unusableManifestsOn(store, catalog, backups, reference, options.all === true));
       for (const backup of backups) {
         const line = await verifyCopy(backup, store, level ?? 'proved', identities, context);
-        const index = options['repairIndex'] === true ? { index: await repairIndex(backup, line, store, identities, context) } : {};
+        const index = options.repairIndex === true ? { index: await repairIndex(backup, line, store, identities, context) } : {};
         lines.push({ ...line, ...index });
       }
     }
@@ -147,7 +155,7 @@ async function repairIndex(
   { outcome }: VerifyLine,
   store: Store,
   identities: readonly string[] | undefined,
-  context: Invocation['context'],
+  context: VerifyInvocation['context'],
 ): Promise<NonNullable<Line['index']>> {
   if (outcome !== 'ok') return { outcome: 'skipped' };
   try {
@@ -171,9 +179,13 @@ function exitCodeOf(lines: readonly Line[], level: Level | undefined): number {
   return lines.some((line) => line.outcome === 'inconclusive' || (level === 'proved' && line.level !== 'proved')) ? 1 : 0;
 }
 
-async function verifyPlainFile(path: string, { loaded, options, context }: Invocation, level: Level | undefined): Promise<CommandResult> {
-  const misplaced = ['store', 'repairIndex'].find((name) => options[name] !== undefined);
-  if (misplaced !== undefined) throw usageError(`--${flagOf(misplaced)} does not work with a file`, command('etcd-warden', 'verify', path));
+async function verifyPlainFile(
+  path: string,
+  { loaded, options, context }: VerifyInvocation,
+  level: Level | undefined,
+): Promise<CommandResult> {
+  const misplaced = firstGiven(options, ['store', 'repairIndex']);
+  if (misplaced !== undefined) throw usageError(`${misplaced} does not work with a file`, command('etcd-warden', 'verify', path));
   const { verifyFile } = await import('../../../verify/verify-file.ts');
   const found = await verifyFile(path, await loadIdentities(settingsForFile(loaded)), context);
   const unproved = level === 'proved' && found.outcome === 'ok';

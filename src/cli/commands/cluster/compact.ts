@@ -1,12 +1,11 @@
 import { parseHistory } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../../flags.ts';
-import { textOption } from '../../options.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
 export const MAINTENANCE_EXIT_CODES = { 11: 'another process is working on the cluster', 14: 'refused by a safety rule' };
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Removes old revisions of all keys, and waits until every member has finished. Some history is always kept, because watches and paginated lists need it. The database files do not shrink: use `defrag` for that.\nThe command shows its plan and asks for confirmation before it changes anything.',
   exitCodes: MAINTENANCE_EXIT_CODES,
@@ -20,11 +19,11 @@ export const definition: CommandDefinition = {
   maintenanceFlags: true,
   changes: true,
   async run(invocation) {
-    const text = textOption(invocation, 'keep');
+    const text = invocation.options.keep;
     const keep = parseHistory(text);
     if (text !== undefined && keep === undefined)
       throw usageError(`--keep must be a number of revisions such as 10000, or a duration such as 10m, not ${JSON.stringify(text)}`);
     const { runManualMaintenance } = await import('../../maintenance/manual-maintenance.ts');
     return runManualMaintenance(invocation, { kind: 'compact', yes: true, ...(keep === undefined ? {} : { keep }) });
   },
-};
+});

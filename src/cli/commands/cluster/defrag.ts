@@ -1,10 +1,9 @@
 import { usageError } from '../../../errors.ts';
 import { DRY_RUN, MAINTENANCE_FLAGS } from '../../flags.ts';
-import { listOption } from '../../options.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Returns free space in the database files to the file system. Defragmentation pauses a member: it serves no requests in that time. The command therefore defragments one member at a time, the leader last, and continues only when the previous member is healthy again. It shows its plan and asks for confirmation first.\nWithout --all or --member, it defragments only members that exceed a configured threshold.\nIf the NOSPACE alarm is active ("database space exceeded"), `defrag --all` performs the full NOSPACE recovery: it compacts, defragments and disarms the alarm, so that etcd accepts writes again. If a daemon is running, add --no-coordinate. docs/maintenance.md explains the steps and the rules.',
   exitCodes: { ...MAINTENANCE_EXIT_CODES, 130: 'interrupted; a member may still be paused' },
@@ -30,10 +29,8 @@ export const definition: CommandDefinition = {
   changes: true,
   async run(invocation) {
     const { options } = invocation;
-    const members = listOption(invocation, 'member')
-      .flatMap((names) => names.split(','))
-      .filter(Boolean);
-    const [all, degraded] = [options['all'] === true, options['degraded'] === true];
+    const members = (options.member ?? []).flatMap((names) => names.split(',')).filter(Boolean);
+    const [all, degraded] = [options.all === true, options.degraded === true];
     if (all && members.length > 0) throw usageError('specify either --all or --member, not both');
     const { runManualMaintenance } = await import('../../maintenance/manual-maintenance.ts');
     return runManualMaintenance(invocation, {
@@ -45,4 +42,4 @@ export const definition: CommandDefinition = {
       yes: true,
     });
   },
-};
+});

@@ -1,8 +1,8 @@
 import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Disarms the NOSPACE alarm, so that etcd accepts writes again. Every member must be below maintenance.quotaShare of its quota, or etcd would soon raise the alarm again. The command then writes and deletes a key to confirm that writes work. It never disarms CORRUPT.\nThe command shows its plan and asks for confirmation before it changes anything. If there is too little free space, use `defrag --all`.',
   exitCodes: MAINTENANCE_EXIT_CODES,
@@ -19,4 +19,4 @@ export const definition: CommandDefinition = {
     const { runManualMaintenance } = await import('../../maintenance/manual-maintenance.ts');
     return runManualMaintenance(invocation, { kind: 'disarm', yes: true });
   },
-};
+});

@@ -1,7 +1,8 @@
 import { ETCD_FLAGS } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
+import { DOCTOR_FLAGS } from '../../doctor/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the measurements, why the problem matters and how to fix it, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.',
   exitCodes: {
@@ -13,13 +14,9 @@ export const definition: CommandDefinition = {
     ['etcd-warden doctor --log etcd.log', 'explain the leader elections in an etcd log'],
     ['etcd-warden doctor --upgrade 3.6', 'before an etcd upgrade'],
   ],
-  options: [
-    ['--strict', 'also fail on warnings and on checks without a result'],
-    ['--log <file>', 'analyze an etcd log instead (`-` for standard input)'],
-    ['--upgrade <minor>', 'also check readiness for an upgrade to this etcd release; reads a snapshot from each member'],
-  ],
+  options: DOCTOR_FLAGS,
   shows: [...ETCD_FLAGS],
   uses: ['etcd', 'stores'],
   needsNoConfigWith: ['log'],
   run: async (invocation) => (await import('../../doctor/doctor.ts')).doctor(invocation),
-};
+});

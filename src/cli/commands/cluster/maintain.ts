@@ -1,8 +1,8 @@
 import { DRY_RUN, MAINTENANCE_FLAGS, TERMINATION_MESSAGE } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Runs one round of the maintenance that is due, as the daemon would: it compacts, defragments and recovers from NOSPACE. It is meant for a timer or a Kubernetes CronJob. It asks for no confirmation, overrides no rule, and needs no store.\nThe times of revisions and the cooldowns are kept in etcd, so it needs no local state. Work that only waits for a cooldown or for the maintenance window is not a failure.',
   exitCodes: MAINTENANCE_EXIT_CODES,
@@ -18,4 +18,4 @@ export const definition: CommandDefinition = {
   async run(invocation) {
     return (await import('../../maintenance/scheduled-maintenance.ts')).runScheduledMaintenance(invocation);
   },
-};
+});

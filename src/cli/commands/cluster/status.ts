@@ -1,7 +1,8 @@
 import { ETCD_FLAGS } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
+import { STATUS_FLAGS } from '../../status/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.',
   exitCodes: {
@@ -13,12 +14,9 @@ export const definition: CommandDefinition = {
     ['etcd-warden status --endpoints 127.0.0.1:2379 --from /var/backups/etcd', 'without a configuration file'],
     ['etcd-warden status --endpoints 127.0.0.1:2379 --cluster-only', 'show only the cluster'],
   ],
-  options: [
-    ['--cluster-only', 'do not read the stores, and ignore backups in the exit code'],
-    ['--watched', 'show the watched clusters instead of a configured cluster'],
-  ],
+  options: STATUS_FLAGS,
   shows: ETCD_FLAGS,
   uses: ['etcd', 'stores'],
   watchedPrefixes: true,
   run: async (invocation) => (await import('../../status/status.ts')).status(invocation),
-};
+});

@@ -2,9 +2,13 @@ import { usageError } from '../../../errors.ts';
 import type { StoreTestResult } from '../../../store/connection-test.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Text, verbatim } from '../../output/text.ts';
-import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+const FLAGS = [['--connect', 'with `check`: write, read, list and delete a small object on each store']] as const;
+
+type ConfigInvocation = Invocation<typeof FLAGS>;
+
+export const definition = defineCommand({
   description:
     'check: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.',
   exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
@@ -14,11 +18,11 @@ export const definition: CommandDefinition = {
     ['etcd-warden config print', 'find out where a value comes from'],
   ],
   choices: ['check', 'print', 'docs'],
-  options: [['--connect', 'with `check`: write, read, list and delete a small object on each store']],
+  options: FLAGS,
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;
     if (args[0] === 'check') return check(invocation);
-    if (options['connect'] === true) throw usageError('--connect works only with `config check`');
+    if (options.connect === true) throw usageError('--connect works only with `config check`');
     // An invalid configuration has already failed the command at this point.
     const { printConfig, printedConfig } = await import('../../../config/print.ts');
     return { json: printedConfig(loaded), text: verbatim(printConfig(loaded).trimEnd()) };
@@ -29,9 +33,9 @@ export const definition: CommandDefinition = {
       return { json: { markdown: docsMarkdown() }, text: verbatim(docsMarkdown().trimEnd()) };
     },
   },
-};
+});
 
-async function check({ loaded, context, options }: Invocation): Promise<CommandResult> {
+async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
   const { file, ...config } = loaded.config;
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
@@ -41,7 +45,7 @@ async function check({ loaded, context, options }: Invocation): Promise<CommandR
     return runs === undefined ? [] : [{ cluster: cluster.name, ...runs }];
   });
   let tried: readonly StoreTestResult[] | undefined;
-  if (options['connect'] === true) {
+  if (options.connect === true) {
     const [{ withStores }, { testStores }] = await Promise.all([
       import('../../../store/stores.ts'),
       import('../../../store/connection-test.ts'),

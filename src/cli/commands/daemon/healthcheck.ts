@@ -1,9 +1,9 @@
 import { WardenError, usageError } from '../../../errors.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
 const TIMEOUT_MS = 5000;
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description: 'Requests /healthz from the daemon on this host. Intended for container images without a shell.',
   exitCodes: { 0: 'the daemon is alive', 1: 'the daemon is unhealthy or unreachable' },
   examples: [['etcd-warden healthcheck', 'in the HEALTHCHECK line of a Dockerfile']],
@@ -23,7 +23,7 @@ export const definition: CommandDefinition = {
     const ok = status === 200;
     return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
   },
-};
+});
 
 /** Avoids `fetch`, which would use the proxy from the environment when NODE_USE_ENV_PROXY is set. */
 function fetchStatus(url: string, signal: AbortSignal): Promise<number | undefined> {

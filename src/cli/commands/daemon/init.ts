@@ -1,7 +1,7 @@
-import { ETCD_FLAGS } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { ACCEPT_CLUSTER, ETCD_FLAGS } from '../../flags.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Sets up this host for the systemd service. Finds the etcd, prompts for the store and tests it, and offers encryption and, on Kubernetes, a backup of the files of the control plane. Takes the first backup, and writes the configuration, the credentials and a drop-in for the service.\nOverwrites nothing, and can run again after a failure. Options that you give as flags or environment variables go into the configuration. Object store keys come from the environment or from ~/.aws.\nWith --yes, nothing is prompted for: the store is /var/lib/etcd-warden/backups unless you add --to, and backups are encrypted only if a flag asks for it.',
   exitCodes: {
@@ -17,7 +17,7 @@ export const definition: CommandDefinition = {
   options: [
     ['--encrypt', 'generate an age key, and encrypt the backups with it'],
     ['--no-control-plane-files', 'do not add the files of kubeadm, RKE2 or k3s to encrypted backups'],
-    ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup in the store'],
+    ACCEPT_CLUSTER,
     ['--dry-run', 'show the files, without writing anything'],
     ['--yes', 'do not prompt, and do not ask for confirmation'],
   ],
@@ -25,4 +25,4 @@ export const definition: CommandDefinition = {
   loadsOwnConfig: true,
   changes: true,
   run: async (invocation) => (await import('../../init.ts')).init(invocation),
-};
+});

@@ -1,8 +1,8 @@
 import { errorDetails, usageError } from '../../../errors.ts';
 import type { Notice } from '../../../notify/types.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
   exitCodes: { 1: 'a receiver did not accept the notification' },
@@ -38,4 +38,4 @@ export const definition: CommandDefinition = {
       text: sent.map(({ receiver, error }) => `${receiver}: ${error === undefined ? 'sent' : `FAILED: ${error.message}`}`),
     };
   },
-};
+});

@@ -1,7 +1,7 @@
 import { asError } from '../../../errors.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nIf `changes.keep` is set, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.',
   examples: [['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit']],
@@ -29,4 +29,4 @@ export const definition: CommandDefinition = {
     await runDaemon({ config: loaded.config, reload, logger, signal, version });
     return json ? { json: { outcome: 'stopped' } } : {};
   },
-};
+});

@@ -1,7 +1,8 @@
-import { AT, ETCD_FLAGS, FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { ETCD_FLAGS } from '../../flags.ts';
+import { defineCommand } from '../../command.ts';
+import { GET_FLAGS } from '../../inspect/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Shows the value of a key in a backup, at any revision that the backup contains. For the running cluster, use `live` instead of an ID. ID can also be a file, such as ./snapshot.db.\nName Kubernetes objects as in kubectl: deployment/web, or deployment web. A key with exactly this name takes precedence. --yaml can print several objects: all of one kind, or all in a namespace. Secrets are masked.\nWith --put or --put-prefix, the command restores keys from the backup to the running cluster. It shows the changes and asks for confirmation first. It skips keys that are modified concurrently, and deletes nothing. docs/inspect.md has the details.',
   exitCodes: {
@@ -19,31 +20,9 @@ export const definition: CommandDefinition = {
     ['etcd-warden get latest /app/ --put-prefix --dry-run', 'show what would change'],
     ['etcd-warden get 2026-11-22T10:00 /app/settings --put', 'restore a lost key'],
   ],
-  options: [
-    AT,
-    ['--revision <revision>', 'show the value as of this revision (default: the newest in the backup)'],
-    ['--raw', 'write only the bytes of the value'],
-    ['--full', 'show binary values in full, not only their beginning'],
-    ...NAMESPACES,
-    [
-      '--yaml',
-      'print Kubernetes objects as manifests for `kubectl apply --server-side -f -`; without --server-side, kubectl rejects objects above 256 KiB',
-    ],
-    ['--as-stored', 'print Kubernetes objects with all fields, including those that a new object cannot have'],
-    SHOW_SECRETS,
-    ['--base64-key', 'the key is base64-encoded'],
-    FROM_STORE,
-    ['--put', 'restore the key to the running cluster'],
-    ['--put-prefix', 'restore all keys that start with <key>'],
-    ['--dry-run', 'with --put: only show what would change'],
-    ['--yes', 'with --put: do not ask for confirmation'],
-    ['--with-lease', 'with --put: attach the keys to their old lease, if it still exists'],
-    ['--kubernetes', 'with --put: allow keys of a Kubernetes API server'],
-    ['--accept-cluster', 'with --put: allow a different cluster than the one in the backup'],
-    ['--accept-unsigned', 'with --put: use the backup with this ID even though no trusted key has signed it'],
-  ],
+  options: GET_FLAGS,
   shows: ['identity-file', 'signing-trusted', ...ETCD_FLAGS],
   uses: ['stores'],
   connects: ([source], { put, putPrefix }) => source === 'live' || put === true || putPrefix === true,
   run: async (invocation) => (await import('../../inspect/get.ts')).get(invocation),
-};
+});

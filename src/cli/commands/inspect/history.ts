@@ -1,7 +1,7 @@
-import { FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
+import { HISTORY_FLAGS } from '../../inspect/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Lists all changes to a key that a backup still contains, oldest first. etcd does not record timestamps, so WHEN is the interval between two backups.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: { 3: 'with --all: some backups could not be read', 10: 'there is no such key' },
@@ -10,15 +10,8 @@ export const definition: CommandDefinition = {
     ['etcd-warden history latest deployment/web -n shop --all', 'changes to a Kubernetes object'],
     ['etcd-warden history latest /app/settings --all --values', 'changes in all backups of this cluster, with the beginning of each value'],
   ],
-  options: [
-    ['--all', 'search all backups of the same cluster'],
-    ['--values', 'show the beginning of each value'],
-    ...NAMESPACES,
-    SHOW_SECRETS,
-    ['--base64-key', 'the key is base64-encoded'],
-    FROM_STORE,
-  ],
+  options: HISTORY_FLAGS,
   shows: ['identity-file'],
   uses: ['stores'],
   run: async (invocation) => (await import('../../inspect/history.ts')).history(invocation),
-};
+});

@@ -1,7 +1,7 @@
-import { AT, FROM_STORE, NAMESPACES } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
+import { KEYS_FLAGS } from '../../inspect/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Lists keys with their revision, version, size and lease. With --summary, it shows which prefixes use the most space. HISTORY is the space that the next compaction can free.\nInstead of a prefix, you can name a Kubernetes kind as in kubectl.\nID can also be a file, such as ./snapshot.db.',
   examples: [
@@ -10,18 +10,8 @@ export const definition: CommandDefinition = {
     ['etcd-warden keys latest deployments -n shop', 'Kubernetes objects; omit the kind for the whole namespace'],
     ['etcd-warden keys ./snapshot.db --summary --depth 2', 'find out what fills the database'],
   ],
-  options: [
-    ['--summary', 'show sizes for each prefix instead of the keys'],
-    ['--depth <levels>', 'with --summary: number of prefix levels (default: 3)'],
-    ['--separator <text>', 'with --summary: separator between prefix levels (default: /)'],
-    ['--limit <count>', 'print at most this many lines'],
-    AT,
-    ['--revision <revision>', 'show the keys as of this revision (default: the newest in the backup)'],
-    ...NAMESPACES,
-    ['--base64-key', 'the prefix is base64-encoded'],
-    FROM_STORE,
-  ],
+  options: KEYS_FLAGS,
   shows: ['identity-file'],
   uses: ['stores'],
   run: async (invocation) => (await import('../../inspect/keys.ts')).keys(invocation),
-};
+});

@@ -1,12 +1,11 @@
 import { usageError } from '../../../errors.ts';
 import type { DrillResult } from '../../../restore/drill/drill.ts';
 import { ACCEPT_UNSIGNED } from '../../flags.ts';
-import { textOption } from '../../options.ts';
 import { type Column, table } from '../../output/table.ts';
 import { exemptedBackup, withBackups } from '../../selection.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     'Tests a restore: restores the newest verified backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). Everything is removed afterwards, and the result is recorded in the stores. docs/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.',
   exitCodes: {
@@ -35,9 +34,9 @@ export const definition: CommandDefinition = {
       if (settings === undefined)
         throw usageError(`cluster ${cluster} is not in the configuration`, `use one of: ${Object.keys(loaded.config.clusters).join(', ')}`);
       const { drill } = settings;
-      const etcd = textOption(invocation, 'etcd') ?? drill.etcd;
-      const sharedDisk = drill.sharedDisk || options['sharedDisk'] === true;
-      const store = textOption(invocation, 'store');
+      const etcd = options.etcd ?? drill.etcd;
+      const sharedDisk = drill.sharedDisk || options.sharedDisk === true;
+      const { store } = options;
       const subject = {
         cluster,
         settings: { ...settings, drill: { ...drill, etcd, sharedDisk } },
@@ -53,7 +52,7 @@ export const definition: CommandDefinition = {
         text: [table(COLUMNS, lines), requiredKeysText(lines), advice(lines)],
       };
     }),
-};
+});
 
 function exitCodeOf(lines: readonly DrillResult[]): number {
   if (lines.some(({ outcome }) => outcome === 'failed')) return 13;

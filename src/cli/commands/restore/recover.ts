@@ -1,7 +1,8 @@
-import { ACCEPT_UNSIGNED, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, YES } from '../../flags.ts';
-import type { CommandDefinition } from '../../command.ts';
+import { ETCD_FLAGS } from '../../flags.ts';
+import { defineCommand } from '../../command.ts';
+import { RECOVER_FLAGS } from '../../recover/flags.ts';
 
-export const definition: CommandDefinition = {
+export const definition = defineCommand({
   description:
     "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
   exitCodes: {
@@ -19,58 +20,11 @@ export const definition: CommandDefinition = {
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
-  options: [
-    [
-      '--lost <names>',
-      'declare that these members are off and stay off; required if they could form a quorum. A cluster ID declares another recovery lost',
-      'repeatable',
-    ],
-    ['--join <host>', "stop this host's old member, and join the cluster that is recovered on that host"],
-    ['--undo', 'take back the last recovery or join on this host; the new data is kept too'],
-    ['--degraded', 'repair this member although another is broken too, as long as a majority remains'],
-    ['--dry-run', 'run all checks and show what would be done, without changing anything'],
-    YES,
-    ['--latest', 'go back to the newest verified backup, even if a member has newer data'],
-    ['--at <time>', 'go back to this point in time, as in `restore`'],
-    ['--revision <revision>', 'go back to this revision'],
-    FROM_STORE,
-    ['--from-data-dir <path>', "use a member's data directory: this host's, or a copy from another"],
-    FROM_WAL_DIR,
-    ONTO_BACKUP,
-    SALVAGE,
-    ['--etcd <path>', "etcd binary that applies a member's raft log (default: the one on the PATH, in the unit, or in the pod's image)"],
-    ['--survivor <output>', 'the value that `recover --join` printed on a host whose data may be newer', 'repeatable'],
-    ['--member <name>', 'the member to work on, if this host has several'],
-    ['--data-dir <path>', 'its data directory, for the same purpose'],
-    ['--new-ca', 'on a new kubeadm host: create the CAs and the service account key that no backup has'],
-    ['--node-name <name>', 'on a new kubeadm host: the name of its node (default: the host name)'],
-    [
-      '--apiserver-advertise-address <ip>',
-      'on a new or renumbered kubeadm host: its address (default: one in the old subnet, else that of the default route)',
-    ],
-    ['--timeout <duration>', 'how long to wait for other hosts (default: 30m)'],
-    ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision, for Kubernetes)'],
-    ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
-    ['--no-bump', 'do not bump revisions'],
-    ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
-    ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
-    ['--defragmented', 'write the database without free pages'],
-    ['--skip-hash-check', 'ignore a wrong SHA-256 at the end of a snapshot file'],
-    ['--etcd-version <version>', 'etcd release that will use the data (default: that of the running member, else of the data)'],
-    ['--builder <builder>', 'tool that writes the data: auto, native or etcdutl (default: auto)'],
-    ['--etcdutl <path>', 'path of etcdutl, or of etcdctl for etcd 3.4'],
-    ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory, else the user of the unit)'],
-    ['--accept-suspect', 'use the data even though it is suspect or has the CORRUPT alarm'],
-    ACCEPT_UNSIGNED,
-    ['--platform <platform>', 'as in `restore`; for a platform other than kubeadm and systemd, the plan is printed'],
-    ['--manifest <file>', 'an etcd StatefulSet, whose plan is printed as by `restore --plan`', 'repeatable'],
-    ['--image <image>', 'with --manifest: etcd-warden image for the Jobs'],
-    ['--credentials <secret>', 'with --manifest: name of the Secret that holds the store credentials'],
-  ],
+  options: RECOVER_FLAGS,
   shows: ['identity-file', 'signing-trusted', ...ETCD_FLAGS],
   uses: ['stores'],
   // It finds the connection itself, for the member that it works on.
   connects: () => false,
   changes: true,
   run: async (invocation) => (await import('../../recover/recover.ts')).recover(invocation),
-};
+});

@@ -1,0 +1,8 @@
+import type { Invocation } from '../command.ts';
+
+export const DOCTOR_FLAGS = [
+  ['--strict', 'also fail on warnings and on checks without a result'],
+  ['--log <file>', 'analyze an etcd log instead (`-` for standard input)'],
+  ['--upgrade <minor>', 'also check readiness for an upgrade to this etcd release; reads a snapshot from each member'],
+] as const;
+export type DoctorInvocation = Invocation<typeof DOCTOR_FLAGS>;

@@ -1,0 +1,88 @@
+import type { Invocation } from '../command.ts';
+import { FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+
+export const RESTORE_FLAGS = [
+  'What to do:',
+  ['--plan', 'print what to do on every host, and what the restore would undo; change nothing'],
+  ['--preview', 'only compare the backup with the running cluster, or with the database of a stopped member in --data-dir'],
+  ['--limit <count>', 'with --preview: number of names to print per kind and namespace (default: 10)'],
+  ['--full', 'with --preview: print all names'],
+  ['--check [endpoints]', 'compare the running members with the restored data (default: the configured endpoints)'],
+  ['--record <file>', 'with --check: the restore record, NAME.restore.json next to the data directory (default: found by cluster ID)'],
+  [
+    '--timeout <duration>',
+    'with --check: timeout for all members to respond (default: 60s); with --preview and --plan: timeout for the comparison (default: 60s and 20s)',
+  ],
+  ['--yes', 'do not ask for confirmation before replacing a directory'],
+  'Which data:',
+  ['--latest', 'use the newest verified backup'],
+  [
+    '--at <time>',
+    'point-in-time recovery: restore the data at this time (needs the change log); without a change log, restore the newest backup before it. A time without a zone such as +08:00 is UTC; in a terminal, the command prompts if local time would select different data',
+  ],
+  ['--revision <revision>', 'restore the data as of this revision, from a backup that contains it or from a backup plus the change log'],
+  FROM_STORE,
+  [
+    '--from-data-dir <path>',
+    "restore from a member's data directory, on this host or copied from another. The directory is only read, and its etcd must be stopped",
+  ],
+  FROM_WAL_DIR,
+  WAL_REPLAY_ETCD,
+  ONTO_BACKUP,
+  SALVAGE,
+  [
+    '--survivor <output>',
+    'with --latest --plan: the output of `restore --from-data-dir DIR --preview` on another host, whose disk may have newer data',
+    'repeatable',
+  ],
+  ['--accept-suspect', 'use the backup even though it is suspect or has the CORRUPT alarm'],
+  ACCEPT_UNSIGNED,
+  [
+    '--skip-hash-check',
+    'as in etcdutl: ignore a wrong SHA-256 at the end of a file; everything else is still checked. A copy of member/snap/db does not need this flag',
+  ],
+  'New cluster:',
+  ['--member <name>', 'member to restore on this host; repeat the flag for several, or use `all`', 'repeatable'],
+  ['--name <name>', 'alias of --member, as in etcdutl', 'repeatable'],
+  ['--initial-cluster <members>', 'all members of the new cluster, as comma-separated name=peer URL pairs', 'repeatable'],
+  ['--initial-cluster-token <token>', 'token of the new cluster; must be the same on every host (default: derived from the other flags)'],
+  ['--initial-advertise-peer-urls <urls>', 'peer URLs of the member, as in --initial-cluster'],
+  ['--attempt <number>', 'use a new number for each attempt, so that members from earlier attempts are rejected (default: 1)'],
+  'This host:',
+  [
+    '--data-dir <path>',
+    'data directory; for several members, use {member} as a placeholder for the name (default: from the configuration, else NAME.etcd)',
+  ],
+  ['--wal-dir <path>', 'WAL directory, if etcd runs with --wal-dir'],
+  ['--replace', 'if the directory is not empty, move it to NAME.before-restore-TIME'],
+  ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory, else of its parent)'],
+  [
+    '--platform <platform>',
+    'auto, systemd, kubeadm, rke2, k3s, docker, statefulset or plain: determines the steps of the plan (default: auto)',
+  ],
+  'StatefulSet:',
+  [
+    '--manifest <file>',
+    'with --plan: the etcd StatefulSet, as `kubectl get statefulset NAME -o yaml` prints it; `-` reads standard input. An etcd-warden manifest from the same namespace determines how the Jobs read the backup',
+    'repeatable',
+  ],
+  ['--image <image>', 'with --manifest: etcd-warden image for the Jobs (default: the image in the manifest)'],
+  [
+    '--credentials <secret>',
+    'with --manifest: name of the Secret that holds the store credentials, under the names listed in docs/configuration.md',
+  ],
+  'New database:',
+  [
+    '--bump-revision <count>',
+    'bump revisions by this number, and mark older revisions as compacted (default: 1000000000 if the backup has Kubernetes keys)',
+  ],
+  ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
+  ['--no-bump', 'do not bump revisions'],
+  ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
+  ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
+  ['--defragmented', 'write the database without free pages'],
+  ['--etcd-version <version>', 'etcd release that will use the data (default: the release in the backup)'],
+  ['--builder <builder>', 'tool that writes the data: auto, native or etcdutl (default: auto)'],
+  ['--etcdutl <path>', 'path of etcdutl, or of etcdctl for etcd 3.4'],
+] as const;
+export type RestoreInvocation = Invocation<typeof RESTORE_FLAGS>;
