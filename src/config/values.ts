@@ -8,6 +8,8 @@ export interface Secret {
   readonly origin: string;
   /** The path, if the user named a file. Not set for a systemd credential. */
   readonly file?: string | undefined;
+  /** A warning, if this process can read the credential, but the running service has not received it. */
+  readonly undelivered?: string | undefined;
   /** @throws WardenError `config-invalid` if the secret is missing or unusable */
   read(): string;
 }

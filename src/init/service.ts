@@ -17,6 +17,7 @@ const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin
 const UNITS = ['etcd-warden.service', 'etcd-warden-backup.service', 'etcd-warden-backup.timer'];
 const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
 const FIRST_WITH_CREDENTIALS = 247;
+const FIRST_WITH_CREDSTORE = 251;
 const SYSTEMCTL_TIMEOUT_MS = 10_000;
 
 export interface ServicePlan {
@@ -57,7 +58,10 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
   const warnings = stores
     .filter(isTemporary)
     .map((path) => `the system deletes old files in ${path}: choose another store for real backups`);
-  const hasCredentials = !(Number(/\d+/.exec(version ?? '')?.[0]) < FIRST_WITH_CREDENTIALS);
+  const systemd = Number(/\d+/.exec(version ?? '')?.[0]) || undefined;
+  const hasCredentials = (systemd ?? Infinity) >= FIRST_WITH_CREDENTIALS;
+  if ((systemd ?? Infinity) < FIRST_WITH_CREDSTORE)
+    warnings.push(`systemd ${systemd} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/install.md)`);
   const found = entries.flatMap(({ origin }) => (origin.kind === 'credential' ? [origin.name] : []));
   const credentials = new Map([
     ...draft.files,
@@ -75,6 +79,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
   const needs = {
     config: draft.path,
     credentials: hasCredentials ? credentials : new Map<string, string>(),
+    systemd,
     environmentFile,
     paths: readsAllFiles ? paths.map((each) => ({ ...each, closedParent: undefined })) : paths,
     readsAllFiles,

@@ -16,13 +16,16 @@ export interface ServiceNeeds {
   readonly config: string;
   /** The source files, by credential name. */
   readonly credentials: ReadonlyMap<string, string>;
+  /** The version of systemd, if it is known. */
+  readonly systemd: number | undefined;
   readonly environmentFile: string | undefined;
   readonly paths: readonly UsedPath[];
   /** The service must read files that only root can read. */
   readonly readsAllFiles: boolean;
 }
 
-export function dropInOf({ config, credentials, environmentFile, paths, readsAllFiles }: ServiceNeeds, wants?: string): string {
+export function dropInOf({ config, credentials, systemd, environmentFile, paths, readsAllFiles }: ServiceNeeds, wants?: string): string {
+  const failsWithoutCredential = systemd === 247 || systemd === 248;
   const unit = [
     ...(wants === undefined ? [] : [`Wants=${wants}`]),
     ...paths.filter(({ writable }) => writable).map(({ path }) => `RequiresMountsFor=${word(path)}`),
@@ -32,6 +35,7 @@ export function dropInOf({ config, credentials, environmentFile, paths, readsAll
     '[Service]',
     `Environment=${word(`ETCD_WARDEN_CONFIG=${config}`)}`,
     ...(environmentFile === undefined ? [] : [`EnvironmentFile=${escaped(environmentFile)}`]),
+    ...(failsWithoutCredential ? ['# This systemd fails on the optional credentials of the unit, so drop them.', 'LoadCredential='] : []),
     ...[...credentials].map(([name, path]) => `LoadCredential=${name}:${escaped(path)}`),
     ...new Set(paths.flatMap(accessTo)),
     ...(readsAllFiles

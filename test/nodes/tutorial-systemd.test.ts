@@ -56,12 +56,20 @@ test('the other hosts run a daemon with the same key', async () => {
   await Promise.all(hosts.map(untilReady));
 });
 
-test('each host reaches the webhook', async () => {
+test('each host reaches the webhook, and the test fails while the daemon lacks the URL', async () => {
   const server = `require('node:http').createServer((request, response) => request.on('end', () => response.end('ok')).resume()
     && console.log(request.socket.remoteAddress)).listen(8080, '${GATEWAY}')`;
   await site.network.start([`${SHARED}/etcd-warden/node`, '-e', server], RECEIVED);
   for (const host of hosts) await host.sh(`cd; echo http://${GATEWAY}:8080/hook >slack-url.txt`);
+  // Like systemd before 251, the first host does not find the URL in /etc/credstore by itself.
+  const [first] = hosts;
+  await first.sh(`cd; install -m 0600 slack-url.txt /etc/credstore/etcd-warden.notify-slack-url
+    printf '[Service]\\nLoadCredential=\\n' >/etc/systemd/system/etcd-warden.service.d/00-old-systemd.conf
+    systemctl daemon-reload && systemctl restart etcd-warden`);
+  const early = await first.attempt(['etcd-warden', 'notify', 'test']);
+  expect([early.code, early.stdout.replaceAll(/\s+/g, ' ')]).toEqual([1, expect.stringContaining('the running service lacks')]);
   await step(3);
+  await first.sh('test -s /run/credentials/etcd-warden.service/notify-slack-url');
   expect((await site.network.read(RECEIVED)).split('\n')).toEqual(expect.arrayContaining(hosts.map(({ address }) => address)));
 });
 

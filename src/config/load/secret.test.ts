@@ -229,6 +229,22 @@ describe('a secret', () => {
     expect(loadConfig({ env: {}, files }).config.clusters['main']!.tls.caFile).toBe(stored);
   });
 
+  test.each([
+    ['runs without it', ['/run/credentials/etcd-warden.service'], 1],
+    ['has it', ['/run/credentials/etcd-warden.service', '/run/credentials/etcd-warden.service/notify-slack-url'], 0],
+    ['is stopped', [], 0],
+  ])('in /etc/credstore causes a warning only if the service lacks it: the service %s', (_, ofService, count) => {
+    const [path, stored] = ['/etc/etcd-warden/config.yaml', '/etc/credstore/etcd-warden.notify-slack-url'];
+    const text = 'clusters: {main: {endpoints: [a:1]}}\nstores: {disk: {type: local, path: /srv}}';
+    const files = {
+      read: (each: string) => (each === path ? text : 'https://hooks.example.org/x'),
+      stat: (each: string) => ([path, stored, ...ofService].includes(each) ? ({ kind: 'file', mode: 0o600 } as const) : undefined),
+    };
+    const { config, warnings } = loadConfig({ env: {}, files });
+    expect(config.notify.receivers).toHaveLength(1);
+    expect(warnings.filter((warning) => warning.includes(`LoadCredential=notify-slack-url:${stored}`))).toHaveLength(count);
+  });
+
   test('does not appear in logs and JSON', () => {
     const { config } = load(['password: hunter2']);
     expect(JSON.stringify(config)).not.toContain('hunter2');

@@ -50,6 +50,7 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
   const secret = checked(found.secret, request);
   if (!context.check) return secret;
   const { path, origin } = entry;
+  if (secret.undelivered !== undefined) context.warnings.push(`${path}: ${secret.undelivered}`);
   try {
     secret.read();
   } catch (error) {
@@ -67,10 +68,9 @@ const SURROUNDING_LINE_BREAKS = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
 const SURROUNDING_WHITESPACE = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
 
 function checked(secret: Secret, { validate, trimSpaces }: SecretRequest): Secret {
-  const { origin, file } = secret;
+  const { origin } = secret;
   return {
-    origin,
-    file,
+    ...secret,
     read() {
       const text = secret.read().replaceAll(trimSpaces ? SURROUNDING_WHITESPACE : SURROUNDING_LINE_BREAKS, '');
       if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
@@ -194,7 +194,12 @@ function credentialSecret(name: string, context: SecretContext): Secret {
   const origin = `credential ${name}`;
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
-  if (path !== undefined) return fileSecret(path, files, origin);
+  if (path !== undefined) {
+    // The directory of the service exists while it runs, and is searched first.
+    const isUndelivered = directory === '' && dirname(path) !== UNIT_CREDENTIALS && files.stat(UNIT_CREDENTIALS) !== undefined;
+    const undelivered = `the running service lacks the credential ${name}: restart it. If that does not help, as before systemd 251, first add \`LoadCredential=${name}:${path}\` with \`systemctl edit etcd-warden\``;
+    return { ...fileSecret(path, files, origin), ...(isUndelivered && { undelivered }) };
+  }
   // The error is deferred, because commands that do not use the secret must work outside the service.
   const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} is missing or not accessible to this user`;
   return { origin, read: () => fail(origin, reason) };

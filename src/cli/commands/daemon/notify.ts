@@ -1,11 +1,11 @@
-import { errorDetails, usageError } from '../../../errors.ts';
+import { errorDetails, usageError, WardenError } from '../../../errors.ts';
 import type { Notice } from '../../../notify/types.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
     'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
-  exitCodes: { 1: 'a receiver did not accept the notification' },
+  exitCodes: { 1: 'a receiver did not accept the notification, or the running service lacks its credential' },
   examples: [['etcd-warden notify test', 'after changing a receiver']],
   choices: ['test'],
   async run({ loaded: { config }, context }) {
@@ -25,6 +25,8 @@ export const definition = defineCommand({
       receivers.map(async (receiver) => {
         try {
           await send(receiver, [notice], nowMs, context.signal);
+          const undelivered = receiver.url.undelivered ?? receiver.secret?.undelivered;
+          if (undelivered !== undefined) throw new WardenError('config-invalid', `the test was sent, but ${undelivered}`);
           return { receiver: receiver.kind, outcome: 'sent' };
         } catch (error) {
           context.signal.throwIfAborted();
