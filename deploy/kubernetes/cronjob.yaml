@@ -91,7 +91,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: etcd-warden:1.0.0
+              image: etcd-warden:1.1.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup
