@@ -4,7 +4,7 @@ import type { Cluster } from '../support/nodes/cluster.ts';
 import { partition } from '../support/nodes/host.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
-import { recover, startWriter, untilWaiting, warden } from '../support/nodes/recovery.ts';
+import { recover, recoverWithPrompt, startWriter, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { until } from '../support/processes.ts';
 
@@ -69,7 +69,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     await writer.waitFor(5);
     await n2.powerOff();
     acknowledged = (await writer.stop()).map((number) => `write-${number}`);
-    const output = await recover(n1, ['--lost', 'n2,n3', ...FROM], { env, transcript: 'kubeadm-two-lost' });
+    const output = await recoverWithPrompt(n1, ['--lost', 'n2,n3', ...FROM], { env, transcript: 'kubeadm-two-lost' });
     expect(output).toContain(`take ${n2.address}, ${n3.address} out of the load balancer`);
     expect(output).toContain('delete node --ignore-not-found n2');
     expect(await configMapsOn(n1)).toEqual(expect.arrayContaining(acknowledged));

@@ -5,6 +5,7 @@ import { command } from '../../../src/util/quote.ts';
 import { until } from '../processes.ts';
 import type { Host } from './host.ts';
 import type { Result, RunOptions } from './shell.ts';
+import { typeInTerminal } from './tutorial.ts';
 
 export interface RecoverOptions extends RunOptions {
   /** Kills the command at this crash point. */
@@ -18,13 +19,23 @@ export async function warden(host: Host, args: readonly string[], options: Recov
   const { crashAt, transcript, env, timeoutMs = 480_000 } = options;
   const crash = crashAt === undefined ? {} : { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: crashAt };
   const result = await host.attempt(['etcd-warden', ...args], { env: { ...env, ...crash }, timeoutMs });
-  const directory = process.env['ETCD_WARDEN_TRANSCRIPTS'];
-  if (directory !== undefined && transcript !== undefined) {
-    mkdirSync(directory, { recursive: true });
-    const text = `root@${host.name}# ${command('etcd-warden', ...args)}\n${result.stderr}${result.stdout}[exit code ${result.code}]\n\n`;
-    appendFileSync(join(directory, `${transcript}.txt`), text);
-  }
+  saveTranscript(transcript, host, args, `${result.stderr}${result.stdout}[exit code ${result.code}]`);
   return { ...result, output: `${result.stderr}${result.stdout}`.replaceAll(/\s+/g, ' ') };
+}
+
+function saveTranscript(name: string | undefined, host: Host, args: readonly string[], output: string): void {
+  const directory = process.env['ETCD_WARDEN_TRANSCRIPTS'];
+  if (directory === undefined || name === undefined) return;
+  mkdirSync(directory, { recursive: true });
+  appendFileSync(join(directory, `${name}.txt`), `root@${host.name}# ${command('etcd-warden', ...args)}\n${output}\n\n`);
+}
+
+/** Like {@link recover} for exit code 0. While transcripts are saved, it runs in a terminal, so that they show the prompt. */
+export async function recoverWithPrompt(host: Host, args: readonly string[], options: RecoverOptions): Promise<string> {
+  if (process.env['ETCD_WARDEN_TRANSCRIPTS'] === undefined) return recover(host, args, options);
+  const output = await typeInTerminal(host, command('etcd-warden', 'recover', ...args), options.env ?? {}, () => undefined);
+  saveTranscript(options.transcript, host, ['recover', ...args], output);
+  return output.replaceAll(/\s+/g, ' ');
 }
 
 /**

@@ -53,7 +53,7 @@ export async function runStep(page: string, step: number, { hosts, placeholders,
 }
 
 /** Confirms every question. */
-async function typeInTerminal(host: Shell, script: string, env: Reader['env'], onWaiting: () => void): Promise<string> {
+export async function typeInTerminal(host: Shell, script: string, env: Reader['env'], onWaiting: () => void): Promise<string> {
   const terminal = ['script', '--quiet', '--return', '--command', 'stty cols 140 rows 50; cd; bash -eo pipefail -c "$BLOCK"', '/dev/null'];
   const [file, ...args] = host.commandLine(['timeout', `${BLOCK_TIMEOUT_S}`, ...terminal], { ...env, BLOCK: script, SHELL: '/bin/sh' });
   const child = spawn(file!, args);
