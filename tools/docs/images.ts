@@ -5,7 +5,7 @@ import { listen } from '../../src/http/listener.ts';
 import { acceptedHosts, probeRoutes } from '../../src/http/routes.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
 import { startBrowser } from '../../test/support/browser.ts';
-import { NOW, troubled } from '../../test/support/page-models.ts';
+import { NOW, pictureModel } from './status-model.ts';
 import { terminalSvg, transcriptOf } from './terminal.ts';
 
 const DOCS = join(import.meta.dirname, '../../docs');
@@ -16,13 +16,13 @@ writeFileSync(join(DOCS, 'images/recover.svg'), terminalSvg(transcript));
 const source = {
   ready: () => ({ ready: true, reasons: [], clusters: {} }),
   metrics: () => Promise.resolve({ contentType: 'text/plain', body: '' }),
-  page: troubled,
+  page: pictureModel,
 };
 const handler = probeRoutes(source, { hosts: acceptedHosts('127.0.0.1', []), details: true });
 const listener = await listen({ address: { host: '127.0.0.1', port: 0 }, option: 'http.listen', handler, logger: silentLogger });
 const browser = await startBrowser();
 try {
-  const page = await browser.newPage({ viewport: { width: 1200, height: 1500 }, deviceScaleFactor: 1.5, reducedMotion: 'reduce' });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 1560 }, deviceScaleFactor: 1.5, reducedMotion: 'reduce' });
   // With the real time, the page would mark itself as stale.
   await page.clock.install({ time: NOW });
   await page.goto(`http://127.0.0.1:${listener.address.port}/`);

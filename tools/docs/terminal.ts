@@ -1,10 +1,11 @@
 /** Draws a transcript of the manual as a terminal window. */
-const COLUMNS = 140;
+const COLUMNS = 120;
 const CELL = { width: 7.8, height: 18 };
 const MARGIN = 16;
 const TITLE_BAR = 30;
 const COLORS: readonly (readonly [RegExp, string])[] = [
   [/^\S*[#$] /, '#ffffff'],
+  [/\[y\/N\]/, '#f2cc60'],
   [/^RECOVERED/, '#7ee2a8'],
   [/^\s*\.\.\.$/, '#8b949e'],
 ];
@@ -17,10 +18,18 @@ export function transcriptOf(page: string, heading: string): string[] {
   return block.split('\n');
 }
 
+/** Breaks a line between words, and indents the rest below its label, as the commands do at a terminal. */
+function wrap(line: string): string[] {
+  const end = line.lastIndexOf(' ', COLUMNS);
+  const indent = /^\w* {2,}/.exec(line)?.[0].length ?? 0;
+  if (line.length <= COLUMNS || end <= indent) return [line];
+  return [line.slice(0, end), ...wrap(' '.repeat(indent) + line.slice(end + 1))];
+}
+
 export function terminalSvg(lines: readonly string[]): string {
   const rows = lines.flatMap((line) => {
     const color = COLORS.find(([pattern]) => pattern.test(line))?.[1];
-    return (line.match(new RegExp(`.{1,${COLUMNS}}`, 'g')) ?? ['']).map((text) => ({ text, color }));
+    return wrap(line).map((text) => ({ text, color }));
   });
   const width = Math.ceil(Math.max(...rows.map(({ text }) => text.length)) * CELL.width) + 2 * MARGIN;
   const height = TITLE_BAR + rows.length * CELL.height + MARGIN;

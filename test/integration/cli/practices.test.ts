@@ -7,13 +7,9 @@ import { runCli } from '../../../src/cli/run.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
+import { type Example, exampleOf, missingLines } from '../../support/shown-output.ts';
 import { BREAKS, initialClusterOf, joinFlags } from '../../support/etcd/member-replacement.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-
-interface Example {
-  readonly command: string;
-  readonly output: readonly string[];
-}
 
 const PAGE = readFileSync(new URL('../../../docs/zh-CN/practices.md', import.meta.url), 'utf8');
 const MIB = 1024 * 1024;
@@ -29,13 +25,7 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-/** Finds a command after a shell prompt, and the output lines below it. */
-function example(prefix: string): Example {
-  const blocks = [...PAGE.matchAll(/^```\w*\n([^]*?)^```$/gm)].map(([, block]) => block!.trimEnd().split('\n'));
-  const found = blocks.find(([first]) => first!.startsWith(`$ etcd-warden ${prefix}`));
-  if (found === undefined) throw new Error(`the page does not show: ${prefix}`);
-  return { command: found[0]!.slice('$ etcd-warden '.length), output: found.slice(1).filter((line) => line !== '...') };
-}
+const example = (prefix: string): Example => exampleOf(PAGE, prefix);
 
 /** Replaces the hosts and directories of the page with those of the test. */
 function localize(text: string): string {
@@ -49,17 +39,6 @@ function localize(text: string): string {
     .replaceAll('/var/lib/etcd', cluster.members[0]!.dataDir);
 }
 
-/** Removes what differs between runs: IDs, names, numbers and column widths. */
-function normalize(line: string): string {
-  return line
-    .replaceAll(/\b\d{8}T\d+Z(?:-\w+)?/g, 'ID')
-    .replaceAll(/\b(?=\w*\d)[0-9a-f]{10,}\b/g, 'ID')
-    .replaceAll(/\bm\d(?:, m\d)*(?: \(leader\))?/g, 'MEMBER')
-    .replaceAll(/\d+(?:\.\d+)?(?: ?(?:ms|s|B|KiB|MiB)\b)?/g, 'N')
-    .replaceAll(/\s+/g, ' ')
-    .trim();
-}
-
 async function run(command: string, env: Readonly<Record<string, string>> = {}): Promise<{ code: number; text: string }> {
   const output = recordedOutput({ errWidth: Infinity });
   const code = await runCli(command.split(' '), {
@@ -70,8 +49,7 @@ async function run(command: string, env: Readonly<Record<string, string>> = {}):
 }
 
 function expectShown({ command, output }: Example, { code, text }: { code: number; text: string }): void {
-  const printed = text.split('\n').map(normalize);
-  const missing = output.map((line) => normalize(localize(line))).filter((line) => !printed.includes(line));
+  const missing = missingLines(output.map(localize), text);
   expect({ command, code, missing }, text).toEqual({ command, code: 0, missing: [] });
 }
 
