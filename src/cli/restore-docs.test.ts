@@ -78,6 +78,9 @@ describe('docs/restore.md and docs/platforms.md', () => {
     // These flags belong to etcd, etcdutl, RKE2, kubectl and systemctl.
     const foreign = [
       '--force-new-cluster',
+      '--listen-peer-urls',
+      '--listen-client-urls',
+      '--advertise-client-urls',
       '--data-dir',
       '--initial-cluster-state',
       '--cluster-reset',

@@ -17,7 +17,7 @@ export interface ServiceNeeds {
   /** The source files, by credential name. */
   readonly credentials: ReadonlyMap<string, string>;
   /** The version of systemd, if it is known. */
-  readonly systemd: number | undefined;
+  readonly systemd?: number | undefined;
   readonly environmentFile: string | undefined;
   readonly paths: readonly UsedPath[];
   /** The service must read files that only root can read. */
