@@ -46,7 +46,7 @@ export const RESTORE_OPTIONS = [
     format: 'choice',
     choices: ['auto', 'native', 'etcdutl'],
     default: 'auto',
-    doc: 'Tool that writes the data directories. `auto` uses the etcdutl of that etcd release if it is found and supports the restore, otherwise etcd-warden (`native`).',
+    doc: 'Tool that writes the data directories. `auto` uses etcd-warden (`native`). For etcd 3.8, or if `restore.etcdutl` is set, it prefers an etcdutl of that release that supports the restore.',
     flag: 'builder',
     argument: 'builder',
   },

@@ -1,11 +1,15 @@
 /**
- * Chooses the database builder: etcd's own tool or etcd-warden. The tool is preferred, because the etcd developers test
- * it and users trust it. Anything that the tool does not support is built natively.
+ * Chooses the database builder: etcd's own tool or etcd-warden. The native builder needs half the time and disk space.
+ * The tool is preferred if the user names it, and for a release that may still change its format. Anything that the tool
+ * does not support is built natively.
  */
 import { WardenError } from '../../errors.ts';
 import { refused } from '../errors.ts';
 import { findRestoreTool, restoreTool } from '../etcd-binaries.ts';
 import type { Builder, BuilderChoice, Content, EtcdMinor } from '../types.ts';
+
+/** The stable releases for which test/integration/restore compares the database and the WAL of both builders. */
+const EQUAL_MINORS: readonly EtcdMinor[] = ['3.5', '3.6', '3.7'];
 
 export interface BuilderOptions {
   readonly builder: 'auto' | Builder;
@@ -33,6 +37,8 @@ export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal
   const limitation = toolLimitation(options);
   if (limitation !== undefined) return native(limitation);
   if (builder === 'auto' && minor === '3.4') return native('etcdctl 3.4 would leave the members of the old cluster in the database');
+  if (builder === 'auto' && etcdutl === undefined && EQUAL_MINORS.includes(minor))
+    return native(`it writes the same data as the tool of release ${minor}, and is faster`);
   const tool = restoreTool(minor);
   const found = await findRestoreTool(etcdutl ?? tool, minor, signal);
   if (typeof found === 'string') return native(found);

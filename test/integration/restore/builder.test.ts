@@ -1,11 +1,11 @@
 // @programs etcd etcd-3.5 etcd-3.6
 import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildMembers } from '../../../src/restore/build.ts';
 import { chooseBuilder, type BuilderOptions } from '../../../src/restore/builder/choose.ts';
 import type { BuildResult } from '../../../src/restore/types.ts';
-import { program } from '../../../tools/programs.ts';
+import { ETCD_MINORS, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { restoreContext, FULL_CONTENT } from '../../support/restore/database-source.ts';
 import { until } from '../../support/processes.ts';
@@ -73,7 +73,7 @@ describe('the builder', () => {
     );
 
   test.each(['3.5', '3.6', '3.7'] as const)(
-    'for etcd %s is the etcdutl of that release, and the reason names its version',
+    'for etcd %s is the etcdutl that the user names, and the reason names its version',
     async (minor) => {
       const tool = program('etcdutl', minor);
       const chosen = await choose({ minor, etcdutl: tool });
@@ -84,6 +84,20 @@ describe('the builder', () => {
       });
     },
   );
+
+  test('is native although etcdutl is on the PATH, unless it is requested or the release is not stable yet', async () => {
+    vi.stubEnv('PATH', directory);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const install = (version: string): void => writeFileSync(fakeTool(''), `#!/bin/sh\necho etcdutl version: ${version}\n`);
+    for (const minor of ['3.5', '3.6', '3.7'] as const) {
+      install(`${minor}.1`);
+      expect(await choose({ minor })).toMatchObject({ name: 'native', reason: expect.stringContaining('the same data') });
+      expect(await choose({ minor, builder: 'etcdutl' })).toMatchObject({ name: 'etcdutl' });
+    }
+    const preRelease = ETCD_MINORS.at(-1)!;
+    install(`${preRelease}.0`);
+    expect(await choose({ minor: preRelease })).toMatchObject({ name: 'etcdutl', binary: 'etcdutl' });
+  });
 
   test('for etcd 3.4 is native unless etcdctl is requested explicitly', async () => {
     const etcdutl = program('etcdctl', '3.4');

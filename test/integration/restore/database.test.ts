@@ -262,8 +262,22 @@ test('a backup of a cluster with bumped revisions can be proved before its first
   expect(built.keyCount).toBe(await keyCount(started.cluster));
 });
 
+/** Returns a line for each bucket and each entry, but not `confState`: etcdutl leaves the old members in it. */
+async function readEntries(path: string): Promise<string[]> {
+  const file = await openFile(path);
+  const db = await openBolt(file);
+  const lines: string[] = [];
+  for (const name of await db.bucketNames()) {
+    lines.push(name);
+    for await (const { key, value } of (await db.bucket(name))!.entries())
+      lines.push(`${name} ${key.toString('latin1')} ${value.toString('latin1')}`);
+  }
+  await file.close();
+  return lines.filter((line) => !line.startsWith('meta confState '));
+}
+
 test.each(minorsUnderTest())(
-  'a database built by the etcd %s tool is measured correctly, and has only the members of the new cluster',
+  'a database built by the etcd %s tool is measured correctly, has only the members of the new cluster, and equals the native one',
   async (minor) => {
     const { path } = await loadSnapshot(minor, 'plain');
     const dataDir = join(directory, `tool-${minor}`);
@@ -297,5 +311,7 @@ test.each(minorsUnderTest())(
     const { revision, compactRevision, hash, keyCount: keys, kubernetes } = native;
     expect(measured).toMatchObject({ revision, compactRevision, hash, keyCount: keys, kubernetes });
     expect(await run(program('bbolt'), ['check', database])).toContain('OK');
+    // `--builder auto` relies on this. The tool of 3.4 leaves the members of the old cluster in the database.
+    if (minor !== '3.4') expect(await readEntries(join(`${dataDir}-native`, 'member/snap/db'))).toEqual(await readEntries(database));
   },
 );
