@@ -1,7 +1,7 @@
 /** Checks the credentials against the users in the data. Without the root role, the new member could not be verified. */
 import { existsSync } from 'node:fs';
 import { readCertificateFile } from '../doctor/certificates/chain.ts';
-import { redactUser } from '../etcd/client/call-errors.ts';
+import { redactUser } from '../etcd/client/etcdctl.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { RootUser } from '../mvcc/auth.ts';
 import { refused } from '../restore/errors.ts';

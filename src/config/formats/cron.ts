@@ -67,7 +67,9 @@ export function runGaps(expression: string, now: Date): { shortestMs: number; lo
     longest = Math.max(longest, time - times[index - 1]!);
   }
   let last: number | undefined;
-  for (let ahead = 0; ahead < PROBED_DAYS; ahead += 1) {
+  // Without days of the month and months, the schedule repeats every week.
+  const probedDays = day === '*' && month === '*' ? 15 : PROBED_DAYS;
+  for (let ahead = 0; ahead < probedDays; ahead += 1) {
     const date = new Date(now.getTime() + ahead * DAY_S * 1000);
     if (!months.has(date.getUTCMonth() + 1) || !days.has(date.getUTCDate()) || !weekdays.has(date.getUTCDay())) continue;
     if (last !== undefined) {

@@ -1,5 +1,5 @@
 /** Parses the client URLs of members, whether configured or advertised. */
-import { isIPv6 } from 'node:net';
+import { isIPv6 as matchesIPv6 } from 'node:net';
 
 export interface Endpoint {
   /** `http://host:port` or `https://host:port`. */
@@ -47,6 +47,11 @@ export function tryParseEndpoint(address: string, secureByDefault: boolean): End
   if ((url.pathname !== '/' && url.pathname !== '') || url.search !== '' || url.hash !== '')
     return { problem: 'must end after the port', suggestion: `${prefix(scheme)}${url.hostname}:${port}` };
   return { url: `${url.protocol}//${url.hostname}:${port}`, secure, host: url.hostname.replace(/^\[|\]$/g, ''), port };
+}
+
+/** Node compiles a long regular expression for this, which would delay every command by 5 ms. */
+export function isIPv6(text: string): boolean {
+  return /:.*:/.test(text) && matchesIPv6(text);
 }
 
 export function hasScheme(address: string): boolean {

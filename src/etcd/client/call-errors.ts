@@ -8,6 +8,7 @@ import { type ServiceError, status as Code } from '@grpc/grpc-js';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import { ConnectionError } from '../error-causes.ts';
+import { redactUser } from './etcdctl.ts';
 import { explainMembershipRejection } from './membership-errors.ts';
 
 export interface CallContext {
@@ -108,11 +109,6 @@ export function isTokenRejected(thrown: unknown): boolean {
 
 export function authDisabled(thrown: unknown): boolean {
   return asError(thrown).message.includes('authentication is not enabled');
-}
-
-/** Redacts everything after a colon: etcdctl accepts `user:password` as a user name, so it may contain a real password. */
-export function redactUser<T extends string | undefined>(user: T): T | string {
-  return user?.replace(/:.*/s, ':********') ?? user;
 }
 
 export function explainCall(thrown: unknown, context: CallContext): WardenError {

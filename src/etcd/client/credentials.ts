@@ -6,7 +6,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { abortable, authDisabled, explainCall, redactUser, isTokenRejected } from './call-errors.ts';
+import { abortable, authDisabled, explainCall, isTokenRejected } from './call-errors.ts';
+import { redactUser } from './etcdctl.ts';
 import { Channel, type Codec } from '../transport/channel.ts';
 import { AUTHENTICATE } from '../transport/codecs.ts';
 import { retryDuringElection } from './transient-retry.ts';

@@ -1,5 +1,4 @@
 import { command } from '../../util/quote.ts';
-import { redactUser } from './call-errors.ts';
 import type { ClusterAccess } from '../types.ts';
 
 type ConnectionSettings = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
@@ -16,6 +15,11 @@ export function unsetConflictingEnv(line: string, env: Readonly<Record<string, s
   if (/^etcdctl (?:role|user) /.test(line)) names.push('ETCDCTL_PASSWORD');
   const present = names.filter((name) => env[name] !== undefined);
   return present.length === 0 ? line : `env ${present.map((name) => `-u ${name}`).join(' ')} ${line}`;
+}
+
+/** Redacts everything after a colon: etcdctl accepts `user:password` as a user name, so it may contain a real password. */
+export function redactUser<T extends string | undefined>(user: T): T | string {
+  return user?.replace(/:.*/s, ':********') ?? user;
 }
 
 export function etcdctlFlags({ endpoints, tls = {}, user }: ConnectionSettings): string[] {

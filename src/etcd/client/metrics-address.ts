@@ -1,5 +1,5 @@
 /** Where and how a member's /metrics are read. */
-import { isIPv6 } from 'node:net';
+import { isIPv6 } from '../../config/formats/endpoint.ts';
 import { WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 import { TlsMaterial } from '../transport/tls.ts';

@@ -1,6 +1,6 @@
 /** Member addresses. The member list can contain any address, so it decides neither where credentials are sent nor which scheme is used. */
-import { isIPv4, isIPv6 } from 'node:net';
-import { tryParseEndpoint, type Endpoint } from '../../config/formats/endpoint.ts';
+import { isIPv4 } from 'node:net';
+import { isIPv6, tryParseEndpoint, type Endpoint } from '../../config/formats/endpoint.ts';
 import { WardenError } from '../../errors.ts';
 
 export type { Endpoint };

@@ -12,7 +12,7 @@ export const V128 = 0x7b;
 const MAGIC_AND_VERSION: Code = [0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00];
 
 export function code(...instructions: readonly Code[]): Code {
-  // `flat` is much slower, and every backup and restore assembles the module.
+  // `flat` and spreading are much slower, and every backup and restore assembles the module.
   return ([] as number[]).concat(...instructions);
 }
 
@@ -35,27 +35,29 @@ export function encodeModule(
     ...signature.flatMap((count) => vector(Array.from({ length: count }, () => [I32]))),
   ]);
   const exported = Object.entries(exports).map(([name, index]) => [...text(name), 0x00, ...unsigned(index)]);
-  return Uint8Array.from([
-    ...MAGIC_AND_VERSION,
-    ...section(1, vector(types)),
-    ...section(3, vector(functions.map((_, index) => unsigned(index)))),
-    ...section(5, vector([[0x00, ...unsigned(memoryPages)]])),
-    ...section(7, vector([[...text('memory'), 0x02, 0x00], ...exported])),
-    ...section(10, vector(functions.map(bodyOf))),
-  ]);
+  return new Uint8Array(
+    code(
+      MAGIC_AND_VERSION,
+      section(1, vector(types)),
+      section(3, vector(functions.map((_, index) => unsigned(index)))),
+      section(5, vector([[0x00, ...unsigned(memoryPages)]])),
+      section(7, vector([[...text('memory'), 0x02, 0x00], ...exported])),
+      section(10, vector(functions.map(bodyOf))),
+    ),
+  );
 }
 
 function bodyOf({ locals, body }: WasmFunction): Code {
-  const encoded = [...vector(locals.map(([count, type]) => [...unsigned(count), type])), ...body, 0x0b];
-  return [...unsigned(encoded.length), ...encoded];
+  const encoded = code(vector(locals.map(([count, type]) => [...unsigned(count), type])), body, [0x0b]);
+  return code(unsigned(encoded.length), encoded);
 }
 
 function section(id: number, body: Code): Code {
-  return [id, ...unsigned(body.length), ...body];
+  return code([id], unsigned(body.length), body);
 }
 
 function vector(items: readonly Code[]): Code {
-  return [...unsigned(items.length), ...code(...items)];
+  return code(unsigned(items.length), ...items);
 }
 
 function text(name: string): Code {
@@ -95,8 +97,8 @@ export const load8 = (offset: number): Code => [0x2d, 0, ...unsigned(offset)];
 /** Ends a block, or repeats a loop, `depth` levels up. */
 export const branch = (depth: number): Code => [0x0c, depth];
 export const branchIf = (depth: number): Code => [0x0d, depth];
-export const block = (...body: readonly Code[]): Code => [0x02, 0x40, ...code(...body), 0x0b];
-export const loop = (...body: readonly Code[]): Code => [0x03, 0x40, ...code(...body), 0x0b];
+export const block = (...body: readonly Code[]): Code => code([0x02, 0x40], ...body, [0x0b]);
+export const loop = (...body: readonly Code[]): Code => code([0x03, 0x40], ...body, [0x0b]);
 
 const simd = (opcode: number): number[] => [0xfd, ...unsigned(opcode)];
 export const loadV = (offset: number): Code => [...simd(0x00), 0, ...unsigned(offset)];

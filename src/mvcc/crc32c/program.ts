@@ -171,7 +171,7 @@ function lanes(): WasmFunction {
       [vectorCount, V128],
       [1, I32],
     ],
-    body: body.flat(),
+    body: code(...body),
   };
 }
 

@@ -36,16 +36,15 @@ export function compose(first: Operator, second: Operator): Operator {
 
 /** @param linear is only called for single bits */
 function operatorOf(linear: (state: number) => number): Operator {
-  const operator = new Uint32Array(4 * 256);
-  for (let byteIndex = 0; byteIndex < 4; byteIndex += 1) {
-    for (let value = 1; value < 256; value += 1) {
-      const low = value & -value;
-      const rest = operator[256 * byteIndex + (value ^ low)]!;
-      operator[256 * byteIndex + value] =
-        rest ^ (value === low ? linear((low << (8 * byteIndex)) >>> 0) : operator[256 * byteIndex + low]!);
-    }
+  // Signed numbers need no allocation in V8, even before it has optimized this function.
+  const operator = new Int32Array(4 * 256);
+  for (let bit = 0; bit < 32; bit += 1) {
+    const table = 256 * (bit >> 3);
+    const value = 1 << (bit & 7);
+    const effect = linear((1 << bit) >>> 0) | 0;
+    for (let lower = 0; lower < value; lower += 1) operator[table + value + lower] = operator[table + lower]! ^ effect;
   }
-  return operator;
+  return new Uint32Array(operator.buffer);
 }
 
 /** The effect of 2^k zero bytes, indexed by k. */
