@@ -105,6 +105,25 @@ describe('the single executable', () => {
     expect(await again.etcdctl(count)).toContain(`"Count" : ${keys}`);
   });
 
+  test('starts from code caches that V8 accepts, for the modules of Node and for its own', () => {
+    const spy = join(work, 'spy.cjs');
+    writeFileSync(
+      spy,
+      `const vm = require('node:vm');
+      vm.Script = class extends vm.Script {
+        constructor(...args) {
+          super(...args);
+          console.error(\`our cache is \${{ true: 'rejected', false: 'accepted' }[this.cachedDataRejected]}\`);
+        }
+      };`,
+    );
+    const env = { HOME: work, STATE_DIRECTORY: join(work, 'state'), NODE_OPTIONS: `--require ${spy}`, NODE_DEBUG_NATIVE: 'CODE_CACHE' };
+    const { stderr } = spawnSync(packages.file('linux-x64'), ['status', '--endpoints', cluster.endpoints[0]!], { env, encoding: 'utf8' });
+    expect(stderr).toContain('our cache is accepted');
+    expect(stderr).toMatch(/Code cache of http2 .*is accepted/);
+    expect(stderr).not.toContain('is rejected');
+  });
+
   test('runs as a daemon, and starts its jobs from the same executable', async () => {
     const directory = join(work, 'daemon-backups');
     mkdirSync(directory, { mode: 0o700 });

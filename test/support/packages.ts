@@ -9,6 +9,8 @@ const COPIED = [
   'package-lock.json',
   '.npmrc',
   'tools',
+  // The code cache is recorded with this database.
+  'test/fixtures/release-0.1.0/etcd',
   'src',
   'bin',
   'config',

@@ -79,20 +79,22 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
   const maps = new Map<string, string>();
   for (const { path, text } of outputFiles) {
     const name = basename(path);
+    const { entryPoint = '', inputs } = metafile.outputs[relative(ROOT, path)]!;
+    const isOurs = Object.keys(inputs).every((input) => input.startsWith('src/'));
     const {
       code,
       map,
       warnings: more,
-    } = await transform(text, {
+    } = await transform(isOurs ? withPlainExports(text) : text, {
       ...options,
       format: 'cjs',
       sourcefile: name,
+      logOverride: { ...options.logOverride, 'commonjs-variable-in-esm': 'silent' },
       sourcemap: 'external',
       supported: { 'dynamic-import': false },
       ...(text.includes(MODULE_URL_NAME) ? { banner: MODULE_URL_BANNER } : {}),
     });
     warnings.push(...more);
-    const { entryPoint = '' } = metafile.outputs[relative(ROOT, path)]!;
     maps.set(`${name}.map`, map);
     modules.set(name, metafile.inputs[entryPoint]?.format === 'cjs' ? code + NAMED_EXPORTS : code);
   }
@@ -100,6 +102,19 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     throw new Error(warnings.map(({ text, location }) => `esbuild: ${location?.file}:${location?.line}: ${text}`).join('\n'));
   const packages = new Set(Object.keys(metafile.inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
   return { modules, maps, packages: [...packages].toSorted().map((directory) => join(ROOT, directory)) };
+}
+
+/**
+ * Replaces the export statement at the end of a chunk with a plain object. For CommonJS, esbuild would put each export
+ * behind two getters, which slow down every call between chunks. The source has no mutable exports (a lint rule), but
+ * esbuild assigns those of a module that is loaded with `require` later, in `__esm`.
+ */
+function withPlainExports(text: string): string {
+  if (text.includes('__esm')) return text;
+  return text.replace(/\bexport\{([\w$, ]+)\};(?=\n\/\/# sourceMappingURL=)/, (_, list: string) => {
+    const properties = list.split(',').map((entry) => entry.split(' as ').toReversed().join(':'));
+    return `module.exports={__esModule:true,${properties.join(',')}};`;
+  });
 }
 
 /** A lazy load through `createRequire` would search the file system. esbuild's own `require` uses the bundle, and is just as lazy. */

@@ -1,13 +1,13 @@
 /** Builds the single executable: a Node binary with the bundle injected. */
 import { execFile } from 'node:child_process';
-import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
-import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
 import { manifestOf, type Bundle } from './bundle.ts';
 import { buildCodeCache } from './code-cache.ts';
+import { EXECUTABLE_FLAGS, SNAPSHOT_FLAGS, snapshotScriptOf } from './snapshot.ts';
 
 const execute = promisify(execFile);
 const POSTJECT = createRequire(import.meta.url).resolve('postject/dist/cli.js');
@@ -20,7 +20,7 @@ export interface ExecutableOptions {
   readonly bundle: Pick<Bundle, 'modules' | 'maps'>;
   /** The Node binary to inject the bundle into. */
   readonly node: string;
-  /** True if the binary runs on this host, so that a code cache can be built. */
+  /** True if the binary runs on this host, so that a start-up snapshot and a code cache can be built. */
   readonly runs: boolean;
   /** The directory for intermediate files. */
   readonly work: string;
@@ -36,20 +36,22 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
   // The assets are compressed, because Node keeps the pages of the blob in memory.
   const assets = Object.fromEntries([...modules, ...maps].map(([name, text]) => [name, write(name, zstdCompressSync(text))]));
   write('package.json', manifestOf(modules));
-  const compiled = runs ? { compiled: buildCodeCache(node, work) } : {};
+  const compiled = runs ? { compiled: await buildCodeCache(node, work) } : {};
   const blob = join(work, 'executable.blob');
   // Node writes this path into the blob. It is relative, so that builds in different directories are identical.
   const main = 'load.cjs';
-  copyFileSync(join(import.meta.dirname, main), join(work, main));
+  write(main, runs ? snapshotScriptOf(main) : readFileSync(join(import.meta.dirname, main)));
   const config = {
     main,
     output: blob,
+    useSnapshot: runs,
     disableExperimentalSEAWarning: true,
     // The flags apply to all commands, because choosing them per command would require a re-execution.
-    execArgv: MEMORY_FLAGS,
+    execArgv: EXECUTABLE_FLAGS,
     assets: { ...assets, 'package.json': join(work, 'package.json'), ...compiled },
   };
-  await execute(process.execPath, ['--experimental-sea-config', write('sea.json', JSON.stringify(config))], { cwd: work });
+  const args = ['--experimental-sea-config', write('sea.json', JSON.stringify(config))];
+  await (runs ? execute(node, [...SNAPSHOT_FLAGS, ...args], { cwd: work, env: {} }) : execute(process.execPath, args, { cwd: work }));
   copyFileSync(node, file);
   chmodSync(file, 0o755);
   await execute(process.execPath, [POSTJECT, file, RESOURCE, blob, '--sentinel-fuse', FUSE]);
