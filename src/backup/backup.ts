@@ -81,7 +81,7 @@ export interface BackupRequest extends HistoryRequest {
    * to them later. Without a deadline, the backup timeout applies. The field keeps its name because a running daemon
    * sends it to jobs of a newer binary.
    */
-  readonly leaveBy?: string | undefined;
+  readonly deadline?: string | undefined;
   /**
    * Which job builds the key index. `now` (default): this job, unless it has a deadline and would miss it. `later`: an
    * `index` job. Without a private key, only this job can index an encrypted backup, so it always does.
@@ -249,7 +249,7 @@ class BackupRun {
     const { manual } = request;
     this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: backupLockPurpose(name), keyPrefix, logger, manual, progress });
     this.#startedAt = context.now();
-    this.#deadlineMs = request.leaveBy === undefined ? undefined : Date.parse(request.leaveBy);
+    this.#deadlineMs = request.deadline === undefined ? undefined : Date.parse(request.deadline);
   }
 
   async run(): Promise<TakenBackup> {

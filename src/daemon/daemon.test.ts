@@ -53,7 +53,7 @@ describe('the daemon', () => {
     const jobs = fakeJobs((job) => {
       const response = options.answer?.(job);
       if (response !== undefined) return response;
-      return job.verb === 'survey' ? inventoryResult(START - 20 * MINUTE) : job.verb === 'backup' ? NEVER : (EMPTY[job.verb] ?? {});
+      return job.kind === 'survey' ? inventoryResult(START - 20 * MINUTE) : job.kind === 'backup' ? NEVER : (EMPTY[job.kind] ?? {});
     });
     const stop = new AbortController();
     const notices: string[] = [];
@@ -136,8 +136,8 @@ describe('the daemon', () => {
   test('a reload that switches backups off ends their jobs, findings and metrics, and another one brings them back', async () => {
     const failure = new WardenError('store-unavailable', 'the store is down');
     const answer = (job: JobRequest): unknown => {
-      if (job.verb === 'backup') throw failure;
-      return job.verb === 'survey' ? inventoryResult(START - 9 * HOUR) : undefined;
+      if (job.kind === 'backup') throw failure;
+      return job.kind === 'survey' ? inventoryResult(START - 9 * HOUR) : undefined;
     };
     const { url, clock, jobs, reload } = await start({ answer });
     const get = async (path: string): Promise<string> => (await fetch(`${url}${path}`)).text();
@@ -147,7 +147,7 @@ describe('the daemon', () => {
     await reload(() => daemonConfig(directory, [clusterConfig({ backup: { enabled: false, stores: [], schedule } })], { stores: {} }));
     const before = jobs.started.length;
     await clock.advance(2 * HOUR);
-    expect(jobs.verbs().slice(before)).toEqual([]);
+    expect(jobs.kinds().slice(before)).toEqual([]);
     expect(JSON.parse(await get('/readyz'))).toMatchObject({
       ready: true,
       clusters: { prod: { maxAgeSeconds: null } },
@@ -156,7 +156,7 @@ describe('the daemon', () => {
     await reload(() => daemonConfig(directory));
     await clock.advance(1000);
     expect(await get('/readyz')).toContain('too-old');
-    expect(jobs.verbs().slice(before)).toContain('backup');
+    expect(jobs.kinds().slice(before)).toContain('backup');
   });
 
   test('starts, is ready, serves metrics and stops', async () => {
@@ -193,9 +193,9 @@ describe('the daemon', () => {
   test('is not ready with an old backup or an unaccepted generation, but still alive', async () => {
     const { url, clock } = await start({
       answer: (job) =>
-        job.verb === 'survey'
+        job.kind === 'survey'
           ? inventoryResult(START - 9 * HOUR, { unaccepted: { lineage: 'abc', clusterId: 'f00' } })
-          : job.verb === 'backup'
+          : job.kind === 'backup'
             ? fail('unreachable')
             : undefined,
     });
@@ -251,9 +251,9 @@ describe('the daemon', () => {
       config,
       members,
       watchdogMs: 60_000,
-      answer: (job) => (job.verb === 'maintain' ? NEVER : undefined),
+      answer: (job) => (job.kind === 'maintain' ? NEVER : undefined),
     });
-    const rounds = (): typeof jobs.started => jobs.started.filter(({ job }) => job.verb === 'maintain');
+    const rounds = (): typeof jobs.started => jobs.started.filter(({ job }) => job.kind === 'maintain');
     await expect
       .poll(() => rounds().map(({ job }) => job.request))
       .toMatchObject([{ cluster: 'prod', work: { kind: 'routine' }, elected: true }]);
@@ -293,7 +293,7 @@ describe('the daemon', () => {
   test('takes a backup immediately if a reload moves the store to an empty location', async () => {
     let newestMs: number | undefined = START + MINUTE;
     const { clock, jobs, reload, notices } = await start({
-      answer: ({ verb }) => (verb === 'survey' ? inventoryResult(newestMs) : undefined),
+      answer: ({ kind }) => (kind === 'survey' ? inventoryResult(newestMs) : undefined),
     });
     await clock.advance(MINUTE);
     jobs.backups()[0]!.resolve(backupResult());
@@ -384,7 +384,7 @@ describe('the daemon', () => {
       reasons: [{ code: 'store-hangs', message: measured }],
     });
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_store_hangs\{store="local"\} 1$/m);
-    const inventories = (): number => jobs.started.filter(({ job }) => job.verb === 'survey').length;
+    const inventories = (): number => jobs.started.filter(({ job }) => job.kind === 'survey').length;
     const before = inventories();
     hungDisk.resolve();
     await settle();
@@ -401,7 +401,7 @@ describe('the daemon', () => {
     jobs.backups()[0]!.resolve(backupResult());
     await clock.advance(10);
     await daemon;
-    expect(jobs.verbs().at(-1)).toBe('backup');
+    expect(jobs.kinds().at(-1)).toBe('backup');
   });
 
   test('stops a long job, and takes its backup after the restart', async () => {

@@ -96,8 +96,8 @@ export function fakeJobs(auto: (job: JobRequest) => unknown = () => undefined) {
     }
     return promise;
   };
-  const jobKinds = (): string[] => started.map(({ job }) => job.verb);
-  return { run, started, verbs: jobKinds, backups: () => started.filter(({ job }) => job.verb === 'backup') };
+  const jobKinds = (): string[] => started.map(({ job }) => job.kind);
+  return { run, started, kinds: jobKinds, backups: () => started.filter(({ job }) => job.kind === 'backup') };
 }
 
 /** The context passed to the parts of a cluster runner. This daemon is the active one unless the test changes that. */
@@ -163,8 +163,8 @@ export async function runCluster(
   const { context, clock, jobs, queue, metrics, lines, logged } = fakeContext(options.startMs, (job, now) => {
     const result = options.answer?.(job, now);
     if (result !== undefined) return result;
-    if (job.verb === 'survey') return inventoryResult(options.newestMs ?? options.startMs - 30 * 60_000);
-    return EMPTY[job.verb];
+    if (job.kind === 'survey') return inventoryResult(options.newestMs ?? options.startMs - 30 * 60_000);
+    return EMPTY[job.kind];
   });
   const stop = new AbortController();
   let wake = new AbortController();

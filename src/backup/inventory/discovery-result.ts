@@ -10,15 +10,15 @@ export interface ScannedCluster {
   /** A digest that stays the same as long as a new inventory would give the same result. */
   readonly mark: string;
   /** The inventory. Undefined if nothing has changed since the last scan. */
-  readonly survey?: BackupInventory;
+  readonly inventory?: BackupInventory;
   /** An operator has declared the cluster permanently decommissioned, and it has not written a backup since. */
   readonly dismissed?: boolean;
 }
 
-export type InventoriedCluster = ScannedCluster & { readonly survey: BackupInventory };
+export type InventoriedCluster = ScannedCluster & { readonly inventory: BackupInventory };
 
 export function hasInventory(cluster: ScannedCluster): cluster is InventoriedCluster {
-  return cluster.survey !== undefined;
+  return cluster.inventory !== undefined;
 }
 
 export interface DiscoveryResult {

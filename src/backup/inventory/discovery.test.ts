@@ -40,7 +40,7 @@ describe('clusters that are not configured', () => {
     seedBackup([bucket], { cluster: 'former', stores: ['disk', 'bucket'] });
     const { clusters } = await scan([disk, bucket], { configured: ['prod'] });
     expect(clusters.map(({ name }) => name)).toEqual(['former']);
-    expect(clusters[0]!.survey).toMatchObject({
+    expect(clusters[0]!.inventory).toMatchObject({
       backups: { complete: 1, partial: 0 },
       stores: [{ store: 'bucket', backups: 1, bytes: 5, missing: 0 }],
       verification: { due: [] },
@@ -63,16 +63,18 @@ describe('clusters that are not configured', () => {
     bucket.calls.length = 0;
     const again = await scan([bucket], { known });
     expect(bucket.calls).toEqual(['list ']);
-    expect(again.clusters.filter(({ survey }) => survey !== undefined)).toEqual([]);
+    expect(again.clusters.filter(({ inventory }) => inventory !== undefined)).toEqual([]);
     seedBackup([bucket], { cluster: 'team-7', time: '2026-11-22T11:59:00.000Z' });
-    expect((await scan([bucket], { known })).clusters.filter(({ survey }) => survey !== undefined)).toMatchObject([{ name: 'team-7' }]);
+    expect((await scan([bucket], { known })).clusters.filter(({ inventory }) => inventory !== undefined)).toMatchObject([
+      { name: 'team-7' },
+    ]);
     expect(bucket.calls.slice(1)).toEqual(['list ', expect.stringMatching(/^get team-7\/.*json$/)]);
   });
 
   test('that lost all backups are still reported, unless a store could not be listed', async () => {
     const bucket = memoryStore('bucket');
     expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toMatchObject([
-      { name: 'gone', survey: { backups: { complete: 0 } } },
+      { name: 'gone', inventory: { backups: { complete: 0 } } },
     ]);
     bucket.fail('list', new Error('403'));
     expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toEqual([]);
@@ -94,7 +96,10 @@ describe('clusters that are not configured', () => {
     // The disk is not mounted now.
     for (const key of disk.objects.keys()) if (!key.includes('/checks/')) disk.objects.delete(key);
     const known = Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
-    expect(await scan([disk, changes], { known })).toMatchObject({ clusters: [{ survey: { backups: { complete: 0 } } }], empty: ['disk'] });
+    expect(await scan([disk, changes], { known })).toMatchObject({
+      clusters: [{ inventory: { backups: { complete: 0 } } }],
+      empty: ['disk'],
+    });
   });
 
   describe('below a prefix', () => {
@@ -112,7 +117,7 @@ describe('clusters that are not configured', () => {
       for (const prefix of ['team-a', 'team-b', 'EU West/prod_1', '.snapshot/hourly']) seedBelow(bucket, prefix, 'default');
       const result = await scan([bucket], { watched, configured: ['default'] });
       expect(names(result)).toEqual(['EU West/prod_1/default', 'team-a', 'team-a/default', 'team-b/default']);
-      expect(result.clusters.map(({ survey }) => survey?.backups.complete)).toEqual([1, 1, 1, 1]);
+      expect(result.clusters.map(({ inventory }) => inventory?.backups.complete)).toEqual([1, 1, 1, 1]);
     });
 
     test('are found next to much other data, whose directory is named', async () => {
@@ -136,7 +141,7 @@ describe('clusters that are not configured', () => {
       isLocked: () => Promise.resolve(false),
     };
     const { clusters } = await scan([{ ...bucket, versions }], { watched: clusterConfig(), known: { wiki: 'x' } });
-    expect(clusters.map(({ survey }) => survey?.limits?.[0])).toEqual(
+    expect(clusters.map(({ inventory }) => inventory?.limits?.[0])).toEqual(
       deleted.map(({ id }) => ({ code: 'backups-hidden', subject: 'bucket', message: expect.stringContaining(id) as string })),
     );
   });
@@ -156,6 +161,6 @@ describe('clusters that are not configured', () => {
     const watched = { ...clusterConfig(), backup: { ...clusterConfig().backup, isAgeKnown: false } };
     const { clusters } = await scan([bucket], { watched });
     // Two days, plus the time for the backup itself.
-    expect(clusters[0]!.survey!.maxAgeMs).toBe(48.25 * 3_600_000);
+    expect(clusters[0]!.inventory!.maxAgeMs).toBe(48.25 * 3_600_000);
   });
 });

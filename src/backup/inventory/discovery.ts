@@ -229,7 +229,7 @@ function discoveredInventoryOf(
     ...(watched === undefined ? {} : watchPolicyFor(watched, catalog, now())),
   });
   return {
-    survey: {
+    inventory: {
       ...inventory,
       ...(hidden.length === 0 ? {} : { limits: [...hidden, ...(inventory.limits ?? [])] }),
       // Only the cluster's own daemon knows which copies its retention keeps, and can query its members.

@@ -55,7 +55,7 @@ describe('watched clusters', () => {
     await dismiss.run(invocation({}, 'team-a/payments'));
     const request = { cluster: 'team-b/payments', which: 'all', level: 'stored' } as const;
     // The seeded data does not match its checksum.
-    expect(await runJob({ verb: 'verify', request }, invocation({}).context)).toMatchObject([{ outcome: 'failed' }]);
+    expect(await runJob({ kind: 'verify', request }, invocation({}).context)).toMatchObject([{ outcome: 'failed' }]);
     expect((await watchedStatus(invocation({}))).json).toMatchObject({
       watched: [{ cluster: 'team-b/payments', backups: { damaged: 1 } }],
       dismissed: ['team-a/payments'],

@@ -108,7 +108,7 @@ function adviceText([first, ...others]: readonly Row[]): Text {
   return steps.length > 0 ? nextText(steps) : ['', remedy];
 }
 
-async function loadRows({ name, survey: inventory }: ScannedCluster, nowMs: number, config: Config): Promise<Row[]> {
+async function loadRows({ name, inventory }: ScannedCluster, nowMs: number, config: Config): Promise<Row[]> {
   if (inventory === undefined) return [];
   const drillFacts = await readDrillFacts(name, inventory, config, nowMs);
   const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;

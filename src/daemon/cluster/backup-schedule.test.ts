@@ -25,7 +25,7 @@ async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): Ret
 }
 
 const slotsOf = (jobs: ReturnType<typeof fakeJobs>): (string | undefined)[] =>
-  jobs.backups().map(({ job }) => (job.verb === 'backup' ? job.request.slot?.slice(11, 16) : undefined));
+  jobs.backups().map(({ job }) => (job.kind === 'backup' ? job.request.slot?.slice(11, 16) : undefined));
 
 describe('the backup schedule', () => {
   test('sends the heartbeat of a backup that finishes during shutdown', async () => {
@@ -44,16 +44,16 @@ describe('the backup schedule', () => {
 
   test('takes a backup at each slot, then prunes and takes an inventory; only the first post-backup run sweeps', async () => {
     const { clock, jobs, metric } = await run();
-    expect(jobs.verbs()).toEqual(['survey', 'sweep']);
+    expect(jobs.kinds()).toEqual(['survey', 'sweep']);
     await clock.advance(MINUTE);
-    expect(jobs.verbs().slice(2)).toEqual(['backup']);
+    expect(jobs.kinds().slice(2)).toEqual(['backup']);
     jobs.backups()[0]!.resolve(backupResult());
     await settle();
-    expect(jobs.verbs().slice(2)).toEqual(['backup', 'prune', 'survey']);
+    expect(jobs.kinds().slice(2)).toEqual(['backup', 'prune', 'survey']);
     expect(await metric('etcd_warden_backups_total', 'outcome="complete"')).toBe(1);
     await clock.advance(HOUR);
     expect(slotsOf(jobs)).toEqual(['12:00', '13:00']);
-    expect(jobs.verbs().filter((verb) => verb === 'sweep')).toHaveLength(1);
+    expect(jobs.kinds().filter((kind) => kind === 'sweep')).toHaveLength(1);
   });
 
   test('probes the cluster immediately when a backup finds that etcd is out of space', async () => {
@@ -77,7 +77,7 @@ describe('the backup schedule', () => {
     const { clock, jobs } = await run();
     await clock.advance(MINUTE);
     expect(jobs.backups()[0]!.job).toEqual({
-      verb: 'backup',
+      kind: 'backup',
       request: {
         cluster: 'prod',
         label: undefined,
@@ -85,7 +85,7 @@ describe('the backup schedule', () => {
         onNewGeneration: 'open',
         slot: '2026-11-22T12:00:00.000Z',
         // Slow stores are abandoned shortly before the next slot.
-        leaveBy: '2026-11-22T12:59:50.000Z',
+        deadline: '2026-11-22T12:59:50.000Z',
       },
     });
   });
@@ -94,7 +94,7 @@ describe('the backup schedule', () => {
     const at: number[] = [];
     const { clock, jobs, metric, logged } = await run({
       answer: (job, clock) => {
-        if (job.verb !== 'backup') return undefined;
+        if (job.kind !== 'backup') return undefined;
         at.push(clock.now());
         throw new WardenError('snapshot-cut', 'the stream broke off');
       },
@@ -102,14 +102,14 @@ describe('the backup schedule', () => {
     await clock.advance(30 * MINUTE);
     expect(at.map((ms) => (ms - at[0]!) / MINUTE)).toEqual([0, 1, 3]);
     expect(logged('all attempts failed')).toBe(true);
-    expect(jobs.verbs()).not.toContain('prune');
+    expect(jobs.kinds()).not.toContain('prune');
     expect(await metric('etcd_warden_backup_consecutive_failures')).toBe(3);
     expect(await metric('etcd_warden_backup_failures_total', 'code="snapshot-cut"')).toBe(3);
   });
 
   test('retries a failed backup immediately after a reload, which may have fixed the cause', async () => {
     const config = clusterConfig({ backup: { retryDelayMs: 20 * MINUTE } });
-    const { clock, jobs, runner } = await run({ config, answer: (job) => (job.verb === 'backup' ? fail('login-failed') : undefined) });
+    const { clock, jobs, runner } = await run({ config, answer: (job) => (job.kind === 'backup' ? fail('login-failed') : undefined) });
     await clock.advance(5 * MINUTE);
     expect(jobs.backups().length).toBe(1);
     await runner.configure(config);
@@ -118,7 +118,7 @@ describe('the backup schedule', () => {
   });
 
   test('retries a backup when another process holds the lock, and does not count that as a consecutive failure', async () => {
-    const { clock, jobs, metric } = await run({ answer: (job) => (job.verb === 'backup' ? fail('locked') : undefined) });
+    const { clock, jobs, metric } = await run({ answer: (job) => (job.kind === 'backup' ? fail('locked') : undefined) });
     await clock.advance(30 * MINUTE);
     expect(jobs.backups().length).toBe(3);
     expect(await metric('etcd_warden_backup_consecutive_failures')).toBe(0);
@@ -127,13 +127,13 @@ describe('the backup schedule', () => {
 
   test('does not retry a failed backup when the next slot comes first', async () => {
     const config = clusterConfig({ backup: { retries: 50, retryDelayMs: 20 * MINUTE } });
-    const { clock, jobs } = await run({ config, answer: (job) => (job.verb === 'backup' ? fail('unreachable') : undefined) });
+    const { clock, jobs } = await run({ config, answer: (job) => (job.kind === 'backup' ? fail('unreachable') : undefined) });
     await clock.advance(65 * MINUTE);
     expect(slotsOf(jobs)).toEqual(['12:00', '12:00', '12:00', '13:00']);
   });
 
   test('does not retry a backup if only an operator can fix the cause', async () => {
-    const { clock, jobs } = await run({ answer: (job) => (job.verb === 'backup' ? fail('permission-denied') : undefined) });
+    const { clock, jobs } = await run({ answer: (job) => (job.kind === 'backup' ? fail('permission-denied') : undefined) });
     await clock.advance(30 * MINUTE);
     expect(jobs.backups()).toHaveLength(1);
   });
@@ -141,7 +141,7 @@ describe('the backup schedule', () => {
   test('counts a crashed job as a failed backup, and takes the next one', async () => {
     const { clock, jobs, runner } = await run({
       config: clusterConfig({ backup: { retries: 0 } }),
-      answer: (job) => (job.verb === 'backup' ? fail('job-crashed') : undefined),
+      answer: (job) => (job.kind === 'backup' ? fail('job-crashed') : undefined),
     });
     await clock.advance(MINUTE);
     expect(runner.status()).toMatchObject({ consecutiveFailures: 1, lastError: { code: 'job-crashed' } });
@@ -190,7 +190,7 @@ describe('the backup schedule', () => {
   });
 
   test('takes backups even if the stores cannot be listed', async () => {
-    const { clock, jobs } = await run({ answer: (job) => (job.verb === 'survey' ? fail('store-unavailable') : undefined) });
+    const { clock, jobs } = await run({ answer: (job) => (job.kind === 'survey' ? fail('store-unavailable') : undefined) });
     await clock.advance(MINUTE);
     // There is no record that the 11:00 slot was served, so it is caught up as well.
     expect(jobs.backups().length).toBeGreaterThan(0);
@@ -199,7 +199,7 @@ describe('the backup schedule', () => {
   test('waits at most a minute for the first inventory', async () => {
     const { clock, jobs } = await run({
       startMs: START + 35_000,
-      answer: (job) => (job.verb === 'survey' ? NEVER : undefined),
+      answer: (job) => (job.kind === 'survey' ? NEVER : undefined),
     });
     await clock.advance(50_000);
     expect(jobs.backups()).toHaveLength(0);
@@ -212,11 +212,11 @@ describe('the backup schedule', () => {
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(5 * MINUTE);
     expect(logged('standby: another daemon takes the backups')).toBe(true);
-    expect(jobs.verbs()).toEqual(['survey']);
+    expect(jobs.kinds()).toEqual(['survey']);
     expect(await metric('etcd_warden_leader')).toBe(0);
     lead({ role: 'leader' });
     await clock.advance(1000);
-    expect(jobs.verbs().slice(1, 2)).toEqual(['survey']);
+    expect(jobs.kinds().slice(1, 2)).toEqual(['survey']);
     expect(slotsOf(jobs)).toEqual(['12:00']);
     expect(await metric('etcd_warden_leader')).toBe(1);
   });
@@ -224,9 +224,9 @@ describe('the backup schedule', () => {
   test('takes the next slot after an election, even if a copy takes hours', async () => {
     const missing = { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] };
     const { clock, jobs, lead } = await run({
-      answer: (job) => (job.verb === 'survey' ? inventoryResult(START, missing) : job.verb === 'copy' ? NEVER : undefined),
+      answer: (job) => (job.kind === 'survey' ? inventoryResult(START, missing) : job.kind === 'copy' ? NEVER : undefined),
     });
-    expect(jobs.verbs()).toEqual(['survey', 'sweep', 'copy']);
+    expect(jobs.kinds()).toEqual(['survey', 'sweep', 'copy']);
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(1000);
     lead({ role: 'leader' });
@@ -237,7 +237,7 @@ describe('the backup schedule', () => {
   test('ignores a backup dated in the future', async () => {
     const { clock, jobs } = await run({
       newestMs: START + 1000 * HOUR,
-      answer: (job) => (job.verb === 'backup' ? fail('unreachable') : undefined),
+      answer: (job) => (job.kind === 'backup' ? fail('unreachable') : undefined),
     });
     await clock.advance(30 * MINUTE);
     expect(slotsOf(jobs).filter((slot) => slot === '12:00')).toHaveLength(3);
@@ -253,12 +253,12 @@ describe('the backup schedule', () => {
 
   test('accepts that another daemon has taken the backup of a slot', async () => {
     const { clock, jobs, runner } = await run({
-      answer: (job) => (job.verb === 'backup' ? backupResult({ outcome: 'skipped' }) : undefined),
+      answer: (job) => (job.kind === 'backup' ? backupResult({ outcome: 'skipped' }) : undefined),
     });
     await clock.advance(MINUTE);
     expect(runner.status().consecutiveFailures).toBe(0);
-    expect(jobs.verbs()).not.toContain('prune');
-    expect(jobs.verbs().slice(2)).toEqual(['backup', 'survey']);
+    expect(jobs.kinds()).not.toContain('prune');
+    expect(jobs.kinds().slice(2)).toEqual(['backup', 'survey']);
   });
 
   test('joins the running backup when the API requests one', async () => {
@@ -278,8 +278,8 @@ describe('the backup schedule', () => {
     let unaccepted: { lineage: string; clusterId: string } | undefined;
     const { clock, metric, logged, runner } = await run({
       answer: (job) => {
-        if (job.verb === 'survey') return inventoryResult(START, { unaccepted });
-        if (job.verb !== 'backup') return undefined;
+        if (job.kind === 'survey') return inventoryResult(START, { unaccepted });
+        if (job.kind !== 'backup') return undefined;
         unaccepted = { lineage: 'abc', clusterId: 'f00' };
         return backupResult({ newGeneration: { lineage: 'abc', reason: 'another cluster id', accepted: false } });
       },
@@ -293,7 +293,7 @@ describe('the backup schedule', () => {
   test('accepts a new generation that a restore has announced', async () => {
     const { clock, metric, logged, runner } = await run({
       answer: (job) =>
-        job.verb === 'backup'
+        job.kind === 'backup'
           ? backupResult({ newGeneration: { lineage: 'abc', reason: 'another cluster id; it was restored', accepted: true } })
           : undefined,
     });

@@ -239,14 +239,14 @@ export class BackupSchedule {
     const fromMs = slotMs ?? clock.now();
     const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
     const job = queue.submit({
-      verb: 'backup',
+      kind: 'backup',
       request: {
         cluster: name,
         label: backup.label,
         acceptCluster: false,
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
-        leaveBy: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
+        deadline: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
       },
     });
     const error = job.done.then((result) => {

@@ -29,7 +29,7 @@ describe('clusters that are known only from the stores', () => {
   const found = (name: string, ageMs: number, part: Partial<ScannedCluster> = {}): ScannedCluster => ({
     name,
     mark: String(ageMs),
-    survey: inventoryResult(START - ageMs, {
+    inventory: inventoryResult(START - ageMs, {
       maxAgeMs: 2 * HOUR,
       stores: [{ store: 'bucket', newestVerifiedMs: START - ageMs, missing: 0 }],
     }),
@@ -50,8 +50,8 @@ describe('clusters that are known only from the stores', () => {
     config = watching(),
     other: unknown = [],
   ) {
-    const fake = fakeContext(START, ({ verb }: JobRequest) => {
-      if (verb !== 'others') return other;
+    const fake = fakeContext(START, ({ kind }: JobRequest) => {
+      if (kind !== 'others') return other;
       const result = results.length > 1 ? results.shift()! : results[0]!;
       if (result instanceof WardenError) throw result;
       return { clusters: [], failed: {}, empty: [], isCut: false, ...('length' in result ? { clusters: result } : result) };
@@ -68,7 +68,7 @@ describe('clusters that are known only from the stores', () => {
     await pass(0);
     const problems = () =>
       others.watched().flatMap((status) => findingsOf(status, fake.clock.now()).map(({ code }) => `${status.cluster} ${code}`));
-    const scans = () => fake.jobs.started.filter(({ job }) => job.verb === 'others').map(({ job }) => job.request);
+    const scans = () => fake.jobs.started.filter(({ job }) => job.kind === 'others').map(({ job }) => job.request);
     return { ...fake, others, pass, problems, looks: scans };
   }
 
@@ -153,7 +153,7 @@ describe('clusters that are known only from the stores', () => {
     const first = await watch([[found('a', HOUR)]]);
     await first.others.close();
     const { looks: scans, problems } = await watch([
-      [{ name: 'a', mark: '', survey: inventoryResult(undefined, { maxAgeMs: DAY, stores: [] }) }],
+      [{ name: 'a', mark: '', inventory: inventoryResult(undefined, { maxAgeMs: DAY, stores: [] }) }],
     ]);
     expect(scans()).toMatchObject([{ known: { a: '' } }]);
     expect(problems()).toEqual(['a no-backup']);
@@ -165,23 +165,23 @@ describe('clusters that are known only from the stores', () => {
     const drills = [{ store: 'bucket', firstMs: START - 90 * MINUTE, last: undefined, sound: undefined, failed: undefined }];
     const config = clusterConfig();
     const { jobs, pass } = await watch(
-      [[{ ...one, survey: { ...one.survey!, ...due, drills } }]],
+      [[{ ...one, inventory: { ...one.inventory!, ...due, drills } }]],
       watching({ verify: { ...config.verify, schedule: DAILY }, drill: { ...config.drill, schedule: DAILY } }),
     );
-    expect(jobs.started.filter(({ job }) => job.verb === 'verify').map(({ job }) => job.request)).toMatchObject([
+    expect(jobs.started.filter(({ job }) => job.kind === 'verify').map(({ job }) => job.request)).toMatchObject([
       { cluster: 'a', store: 'bucket' },
     ]);
     // The first drill is not due until the next slot.
-    expect(jobs.verbs()).not.toContain('drill');
+    expect(jobs.kinds()).not.toContain('drill');
     await pass(61 * MINUTE);
-    expect(jobs.started.filter(({ job }) => job.verb === 'drill').map(({ job }) => job.request)).toEqual([
+    expect(jobs.started.filter(({ job }) => job.kind === 'drill').map(({ job }) => job.request)).toEqual([
       { cluster: 'a', stores: ['bucket'] },
     ]);
   });
 
   test('a bug in a task for one cluster stops neither the other clusters nor the scans', async () => {
     const malformed = found('a', HOUR);
-    const verification = { ...malformed.survey!.verification, due: null } as unknown as BackupInventory['verification'];
+    const verification = { ...malformed.inventory!.verification, due: null } as unknown as BackupInventory['verification'];
     const { verify } = clusterConfig();
     const {
       pass,
@@ -189,7 +189,7 @@ describe('clusters that are known only from the stores', () => {
       looks: scans,
       metrics,
     } = await watch(
-      [[{ ...malformed, survey: { ...malformed.survey!, verification } }, found('b', HOUR)]],
+      [[{ ...malformed, inventory: { ...malformed.inventory!, verification } }, found('b', HOUR)]],
       watching({ verify: { ...verify, schedule: DAILY } }),
     );
     await pass(16 * MINUTE);
@@ -209,11 +209,11 @@ describe('clusters that are known only from the stores', () => {
     const verification = { due: [{ id: 'x', store: 'bucket' }], sound: [], lastMs: undefined, failed: [] };
     const { verify } = clusterConfig();
     const { others, jobs } = await watch(
-      [[{ ...one, survey: { ...one.survey!, verification } }]],
+      [[{ ...one, inventory: { ...one.inventory!, verification } }]],
       watching({ verify: { ...verify, schedule: DAILY } }),
       NEVER,
     );
-    expect(jobs.verbs()).toContain('verify');
+    expect(jobs.kinds()).toContain('verify');
     await others.configure({ ...watching(), clusters: { prod: clusterConfig() } });
     expect(others.watched()).toEqual([]);
   });

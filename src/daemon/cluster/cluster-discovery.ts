@@ -138,7 +138,7 @@ export class ClusterDiscovery {
   async #scan(config: Config): Promise<void> {
     const { queue, logger, clock } = this.#ports;
     const request = { cluster: NO_CLUSTER, configured: Object.keys(config.clusters), known: this.#marks } as const;
-    const result = await queue.submit({ verb: 'others', request }).done;
+    const result = await queue.submit({ kind: 'others', request }).done;
     // After a reload, the next scan lists the right stores.
     if (this.#config !== config) return;
     if (!(result instanceof WardenError)) await this.#applyScan(result, config);

@@ -44,7 +44,7 @@ export class DiscoveredCluster {
     this.#scanned = scanned;
     this.#discoveredMs = context.clock.now();
     this.#scannedMs = this.#discoveredMs;
-    this.#inventory = startingAt(this.#discoveredMs, scanned.survey);
+    this.#inventory = startingAt(this.#discoveredMs, scanned.inventory);
   }
 
   get isDismissed(): boolean {
@@ -79,16 +79,16 @@ export class DiscoveredCluster {
    * Applies the result of a scan of the stores.
    * @param failed the names of stores that were not listed completely
    */
-  update({ survey: inventory, ...found }: ScannedCluster, failed: readonly string[]): void {
+  update({ inventory, ...found }: ScannedCluster, failed: readonly string[]): void {
     // A store that was not listed may have newer backups.
-    if (!this.#scanned.survey.stores.some(({ store }) => failed.includes(store))) this.#scannedMs = this.#context.clock.now();
+    if (!this.#scanned.inventory.stores.some(({ store }) => failed.includes(store))) this.#scannedMs = this.#context.clock.now();
     if (inventory === undefined) {
       this.#scanned = { ...this.#scanned, ...found };
       return;
     }
-    const stores = this.#scanned.survey.stores.map(({ store }) => store);
-    this.#scanned = { ...found, survey: withFailedStores(this.#scanned.survey, inventory, failed) };
-    this.#inventory = startingAt(this.#discoveredMs, this.#scanned.survey);
+    const stores = this.#scanned.inventory.stores.map(({ store }) => store);
+    this.#scanned = { ...found, inventory: withFailedStores(this.#scanned.inventory, inventory, failed) };
+    this.#inventory = startingAt(this.#discoveredMs, this.#scanned.inventory);
     if (this.#config === undefined) return;
     const settings = this.#settings(this.#config);
     if (settings.backup.stores.join() !== stores.join()) {
@@ -113,7 +113,7 @@ export class DiscoveredCluster {
   }
 
   status(nowMs: number): ClusterStatus {
-    const { survey: inventory } = this.#scanned;
+    const { inventory } = this.#scanned;
     const { newest, newestComplete, unaccepted, proof } = inventory;
     return {
       cluster: this.#name,
@@ -159,7 +159,7 @@ export class DiscoveredCluster {
 
   /** Without `watch`, there is no age limit. */
   #maxAgeMs(nowMs: number): number {
-    const { maxAgeMs = Infinity, newestComplete } = this.#scanned.survey;
+    const { maxAgeMs = Infinity, newestComplete } = this.#scanned.inventory;
     if (this.#schedules === undefined) return Infinity;
     // While its stores cannot be read, they may contain new backups.
     const wasOverdue = newestComplete === undefined || this.#scannedMs - newestComplete.timeMs > maxAgeMs;
@@ -168,7 +168,7 @@ export class DiscoveredCluster {
 
   /** The cluster's stores are those that contain its backups. */
   #settings(watched: ClusterConfig): ClusterConfig {
-    const stores = this.#scanned.survey.stores.map(({ store }) => store);
+    const stores = this.#scanned.inventory.stores.map(({ store }) => store);
     return { ...watched, name: this.#name, backup: { ...watched.backup, stores } };
   }
 
@@ -177,7 +177,7 @@ export class DiscoveredCluster {
     const cluster = this.#name;
     if (this.isDismissed) metrics.forgetCluster(cluster);
     if (this.#schedules === undefined || this.isDismissed) return;
-    const { survey: inventory } = this.#scanned;
+    const { inventory } = this.#scanned;
     const { sound } = inventory.verification;
     // Another daemon may have verified the backups until it stopped. This daemon can be overdue only with its own verifications.
     const own = this.#config?.verify.schedule.cron === undefined ? [] : sound.filter(({ atMs }) => atMs >= this.#discoveredMs);

@@ -31,7 +31,7 @@ describe('scheduled doctor runs', () => {
     expect(jobs.started).toHaveLength(0);
     it.tick(START, listed);
     await settle();
-    expect(jobs.started[0]!.job).toEqual({ verb: 'doctor', request: { cluster: 'prod', newestBackup: 'x', memory: undefined } });
+    expect(jobs.started[0]!.job).toEqual({ kind: 'doctor', request: { cluster: 'prod', newestBackup: 'x', memory: undefined } });
     jobs.started[0]!.resolve(doctorResult());
     await settle();
     it.tick(START + 7 * MINUTE, listed);

@@ -107,7 +107,7 @@ export class DoctorSchedule {
     const cluster = this.#config.name;
     const epoch = this.#epoch;
     const request = { cluster, newestBackup, memory: this.#state };
-    const doctorRun = await queue.submit({ verb: 'doctor', request }).done;
+    const doctorRun = await queue.submit({ kind: 'doctor', request }).done;
     if (epoch !== this.#epoch) return;
     if (doctorRun instanceof WardenError) {
       if (doctorRun.code === 'interrupted') return;

@@ -175,7 +175,7 @@ describe('drills', () => {
     jobs.started[0]!.reject(new WardenError('job-crashed', 'gone'));
     await settle();
     // The restored data is removed immediately.
-    expect(jobs.verbs()).toEqual(['drill', 'sweep']);
+    expect(jobs.kinds()).toEqual(['drill', 'sweep']);
     jobs.started[1]!.resolve({});
     await settle();
     expect(lines.map(({ fields }) => fields['reason'])).toEqual(['gone']);

@@ -106,14 +106,14 @@ export class DrillSchedule {
     for (const store of stores) {
       if (stopping.aborted) return;
       this.#running = store;
-      const job = queue.submit({ verb: 'drill', request: { cluster, stores: [store] } });
+      const job = queue.submit({ kind: 'drill', request: { cluster, stores: [store] } });
       const result = await job.done;
       const atMs = clock.now();
       const isError = result instanceof WardenError;
       if (isError && result.code === 'interrupted') return;
       // The job could not remove the restored data, which is the whole database in plain text.
       if (isError && (result.code === 'job-crashed' || result.code === 'job-stalled'))
-        await queue.submit({ verb: 'sweep', request: { cluster } }).done;
+        await queue.submit({ kind: 'sweep', request: { cluster } }).done;
       const { store: _, ...drill }: DrillResult & { readonly atMs: number } = isError
         ? { store, atMs, outcome: 'inconclusive', reason: result.message }
         : { ...result[0]!, atMs };

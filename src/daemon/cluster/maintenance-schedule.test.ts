@@ -86,7 +86,7 @@ describe('a maintenance round starts', () => {
     expect(jobs.started).toEqual([]);
     await pass(1);
     expect(jobs.started.map(({ job }) => job)).toEqual([
-      { verb: 'maintain', request: { cluster: 'prod', work: { kind: 'routine' }, elected: true } },
+      { kind: 'maintain', request: { cluster: 'prod', work: { kind: 'routine' }, elected: true } },
     ]);
     await end();
     await pass(10);
@@ -326,12 +326,12 @@ describe('the daemon', () => {
 describe('NOSPACE', () => {
   test('starts a round immediately, before a waiting backup', async () => {
     const { it, tick, queue, jobs, logged: warnings } = maintenance();
-    const backup = (cluster: string) => ({ verb: 'backup', request: { cluster, acceptCluster: false, onNewGeneration: 'open' } }) as const;
+    const backup = (cluster: string) => ({ kind: 'backup', request: { cluster, acceptCluster: false, onNewGeneration: 'open' } }) as const;
     queue.submit(backup('other'));
     queue.submit(backup('prod'));
     it.onSignals(NO_SPACE);
     await tick();
-    expect(jobs.verbs()).toEqual(['backup', 'maintain']);
+    expect(jobs.kinds()).toEqual(['backup', 'maintain']);
     expect(warnings('the NOSPACE alarm is active')).toBe(true);
   });
 

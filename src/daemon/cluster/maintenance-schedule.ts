@@ -206,7 +206,7 @@ export class MaintenanceSchedule {
     const onStep = (step: string): void => {
       if (step === 'move-leader') this.#leaderMovedMs = clock.monotonicMs();
     };
-    const submitted = queue.submit({ verb: 'maintain', request }, { urgent: signals?.noSpace === true, onStep });
+    const submitted = queue.submit({ kind: 'maintain', request }, { urgent: signals?.noSpace === true, onStep });
     const done = submitted.done
       .then((round) => {
         if (round instanceof WardenError) this.#handleError(round);

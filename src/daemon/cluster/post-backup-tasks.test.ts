@@ -44,14 +44,14 @@ describe('post-backup tasks', () => {
     const results = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];
     const { clock, jobs, logged } = await run({
       config: clusterConfig({ index: { enabled: true } }),
-      answer: (job) => (job.verb === 'backup' ? backupResult() : job.verb === 'index' ? results.shift() : undefined),
+      answer: (job) => (job.kind === 'backup' ? backupResult() : job.kind === 'index' ? results.shift() : undefined),
     });
-    const tried = (): number => jobs.verbs().filter((verb) => verb === 'index').length;
+    const tried = (): number => jobs.kinds().filter((kind) => kind === 'index').length;
     await clock.advance(10_000);
     expect(tried()).toBe(1); // Before the first slot, the disk is full.
     expect(logged('a backup has no key index')).toBe(true);
     await clock.advance(MINUTE);
-    expect(jobs.verbs().slice(-3)).toEqual(['prune', 'survey', 'index']); // This follows the 12:00 backup.
+    expect(jobs.kinds().slice(-3)).toEqual(['prune', 'survey', 'index']); // This follows the 12:00 backup.
     await clock.advance(HOUR);
     expect(tried()).toBe(3); // After the 13:00 backup: without an identity, the index can never be built.
     jobs.started.length = 0;
@@ -60,12 +60,12 @@ describe('post-backup tasks', () => {
   });
 
   test('keep a backup that ends while the stores are being listed', async () => {
-    const { context, jobs } = fakeContext(START, ({ verb }) => EMPTY[verb]);
+    const { context, jobs } = fakeContext(START, ({ kind }) => EMPTY[kind]);
     const tasks = new PostBackupTasks(clusterConfig(), context);
     const newest = inventoryResult(START).newest!;
     async function listWithoutIt(): Promise<void> {
       await settle();
-      const listing = jobs.started.findLast(({ job }) => job.verb === 'survey')!;
+      const listing = jobs.started.findLast(({ job }) => job.kind === 'survey')!;
       tasks.backupTaken(backupResult(), { ...newest });
       listing.resolve(inventoryResult(undefined));
       await settle();
@@ -73,7 +73,7 @@ describe('post-backup tasks', () => {
     tasks.start();
     await listWithoutIt();
     // The schedule waits for this inventory, so it is repeated.
-    expect([tasks.inventoryDue, jobs.verbs()]).toEqual([true, ['survey', 'survey']]);
+    expect([tasks.inventoryDue, jobs.kinds()]).toEqual([true, ['survey', 'survey']]);
     jobs.started[1]!.resolve(inventoryResult(START));
     await listWithoutIt();
     expect(tasks.stored.newest).toEqual(newest);
@@ -83,18 +83,18 @@ describe('post-backup tasks', () => {
     const error = { code: 'bolt-damaged', message: 'page 7 is torn' };
     const { clock, jobs, logged } = await run({
       config: clusterConfig({ index: { enabled: true } }),
-      answer: ({ verb }) => {
-        if (verb === 'index') return [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error }];
-        return verb === 'verify'
+      answer: ({ kind }) => {
+        if (kind === 'index') return [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error }];
+        return kind === 'verify'
           ? [{ id: 'x', store: 'local', level: 'proved', outcome: 'failed', reason: error.message, bytes: 1 }]
           : undefined;
       },
     });
     await clock.advance(10_000);
-    expect(jobs.verbs().slice(-3)).toEqual(['index', 'verify', 'survey']);
+    expect(jobs.kinds().slice(-3)).toEqual(['index', 'verify', 'survey']);
     expect(logged('verification failed')).toBe(true);
     await clock.advance(2 * HOUR);
-    expect(jobs.verbs().filter((verb) => verb === 'verify')).toHaveLength(1);
+    expect(jobs.kinds().filter((kind) => kind === 'verify')).toHaveLength(1);
   });
 
   test("take inventories often enough on a standby that the active daemon's backups do not appear too old", async () => {
@@ -102,7 +102,7 @@ describe('post-backup tasks', () => {
     const { clock, runner, lead } = await run({
       elected: false,
       config,
-      answer: (job, clock) => (job.verb === 'survey' ? inventoryResult(clock.now() - MINUTE) : undefined),
+      answer: (job, clock) => (job.kind === 'survey' ? inventoryResult(clock.now() - MINUTE) : undefined),
     });
     lead({ role: 'standby', leader: 'other host' });
     for (let round = 0; round < 12; round += 1) {
@@ -116,9 +116,9 @@ describe('post-backup tasks', () => {
     const { clock, jobs, lead } = await run({
       elected: false,
       config: clusterConfig({ changes: { ...clusterConfig().changes, keepMs: HOUR } }),
-      answer: (job) => (job.verb === 'deliver' ? { waiting } : undefined),
+      answer: (job) => (job.kind === 'deliver' ? { waiting } : undefined),
     });
-    const delivered = (): number => jobs.verbs().filter((verb) => verb === 'deliver').length;
+    const delivered = (): number => jobs.kinds().filter((kind) => kind === 'deliver').length;
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(2 * HOUR);
     const tries = delivered();
@@ -137,11 +137,11 @@ describe('post-backup tasks', () => {
     let failing = true;
     const { clock, jobs } = await run({
       answer: (job) => {
-        if (job.verb === 'sweep') return failing ? fail('store-unavailable') : [];
-        return job.verb === 'backup' ? backupResult() : undefined;
+        if (job.kind === 'sweep') return failing ? fail('store-unavailable') : [];
+        return job.kind === 'backup' ? backupResult() : undefined;
       },
     });
-    const sweeps = (): number => jobs.verbs().filter((verb) => verb === 'sweep').length;
+    const sweeps = (): number => jobs.kinds().filter((kind) => kind === 'sweep').length;
     expect(sweeps()).toBe(1);
     failing = false;
     await clock.advance(HOUR);
@@ -157,41 +157,41 @@ describe('post-backup tasks', () => {
   test('sweep after a crash, because the leftovers use space that the next backup needs', async () => {
     const { clock, jobs } = await run({
       config: clusterConfig({ backup: { retries: 0 } }),
-      answer: (job) => (job.verb === 'backup' ? fail('job-crashed') : undefined),
+      answer: (job) => (job.kind === 'backup' ? fail('job-crashed') : undefined),
     });
     await clock.advance(MINUTE);
-    expect(jobs.verbs()).toEqual(['survey', 'sweep', 'backup', 'survey', 'sweep']);
+    expect(jobs.kinds()).toEqual(['survey', 'sweep', 'backup', 'survey', 'sweep']);
   });
 
   test('complete missing copies after the backup', async () => {
     const missing = { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 2 }] };
     const { clock, jobs } = await run({
       answer: (job) =>
-        job.verb === 'survey'
+        job.kind === 'survey'
           ? inventoryResult(START, missing)
-          : job.verb === 'backup'
+          : job.kind === 'backup'
             ? backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed' }] })
             : undefined,
     });
-    expect(jobs.verbs()).toEqual(['survey', 'sweep', 'copy', 'survey']);
+    expect(jobs.kinds()).toEqual(['survey', 'sweep', 'copy', 'survey']);
     await clock.advance(MINUTE);
-    expect(jobs.verbs().slice(4)).toEqual(['backup', 'prune', 'survey', 'copy', 'survey']);
+    expect(jobs.kinds().slice(4)).toEqual(['backup', 'prune', 'survey', 'copy', 'survey']);
   });
 
   test('prune the backups that were waiting for another store as soon as it has them', async () => {
     let waiting = 2;
     const { jobs, metric } = await run({
-      answer: ({ verb }) => {
-        if (verb === 'copy') waiting = 0;
+      answer: ({ kind }) => {
+        if (kind === 'copy') waiting = 0;
         const stores = [
           { store: 'disk', newestVerifiedMs: START, oldestMs: START - HOUR, backups: 5, bytes: 50, missing: 0, waiting },
           { store: 's3', newestVerifiedMs: START, missing: waiting },
         ];
-        return verb === 'survey' ? inventoryResult(START, { stores }) : undefined;
+        return kind === 'survey' ? inventoryResult(START, { stores }) : undefined;
       },
     });
     await settle();
-    expect(jobs.verbs().slice(-4)).toEqual(['copy', 'survey', 'prune', 'survey']);
+    expect(jobs.kinds().slice(-4)).toEqual(['copy', 'survey', 'prune', 'survey']);
     expect(await metric('etcd_warden_store_backups', 'store="disk"')).toBe(5);
     expect(await metric('etcd_warden_store_backups_waiting', 'store="disk"')).toBe(0);
     expect(await metric('etcd_warden_store_oldest_backup_timestamp_seconds', 'store="disk"')).toBe((START - HOUR) / 1000);
@@ -201,29 +201,29 @@ describe('post-backup tasks', () => {
     const slow = { code: 'store-slow', message: 'too slow' } as const;
     let missing = 1;
     const { clock, jobs, metric, logged } = await run({
-      answer: ({ verb }) => {
+      answer: ({ kind }) => {
         const stores = [{ store: 's3', newestVerifiedMs: START, missing }];
-        if (verb === 'backup') return backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed', error: slow }] });
-        if (verb === 'survey') return inventoryResult(START - 30 * MINUTE, { stores });
-        if (verb === 'copy') missing = 0;
+        if (kind === 'backup') return backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed', error: slow }] });
+        if (kind === 'survey') return inventoryResult(START - 30 * MINUTE, { stores });
+        if (kind === 'copy') missing = 0;
         return undefined;
       },
     });
     await clock.advance(MINUTE);
     expect(await metric('etcd_warden_backup_stores_deferred_total', 'store="s3"')).toBe(1);
     expect(logged('copied there later')).toBe(true);
-    expect(jobs.verbs()).toContain('copy');
+    expect(jobs.kinds()).toContain('copy');
   });
 
   test('wait for slow stores in the second inventory, but not in the first', async () => {
     const unlisted = [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-slow', message: 'too slow' } }];
     const { clock, jobs } = await run({
       answer: (job) => {
-        if (job.verb !== 'survey') return undefined;
-        return job.request.patienceMs === undefined ? NEVER : inventoryResult(START - 30 * MINUTE, { stores: unlisted });
+        if (job.kind !== 'survey') return undefined;
+        return job.request.graceMs === undefined ? NEVER : inventoryResult(START - 30 * MINUTE, { stores: unlisted });
       },
     });
-    expect(jobs.started.map(({ job }) => job.request)).toEqual([{ cluster: 'prod', patienceMs: 10_000 }, { cluster: 'prod' }]);
+    expect(jobs.started.map(({ job }) => job.request)).toEqual([{ cluster: 'prod', graceMs: 10_000 }, { cluster: 'prod' }]);
     await clock.advance(MINUTE);
     expect(jobs.backups()).toHaveLength(1);
   });
@@ -232,37 +232,37 @@ describe('post-backup tasks', () => {
     let hangs = false;
     const { clock, jobs } = await run({
       config: clusterConfig({ backup: { schedule: { cron: '* * * * *', timeZone: 'UTC', jitterMs: 0 } } }),
-      answer: ({ verb }) => (verb === 'backup' ? backupResult() : verb === 'prune' && hangs ? NEVER : undefined),
+      answer: ({ kind }) => (kind === 'backup' ? backupResult() : kind === 'prune' && hangs ? NEVER : undefined),
     });
     hangs = true;
     await clock.advance(10 * MINUTE);
     expect(jobs.backups().length).toBeGreaterThanOrEqual(10);
     hangs = false;
-    jobs.started.findLast(({ job }) => job.verb === 'prune')!.resolve(EMPTY.prune);
-    const before = jobs.verbs().length;
+    jobs.started.findLast(({ job }) => job.kind === 'prune')!.resolve(EMPTY.prune);
+    const before = jobs.kinds().length;
     await settle();
-    expect(jobs.verbs().slice(before)).toEqual(['survey', 'prune', 'survey']);
+    expect(jobs.kinds().slice(before)).toEqual(['survey', 'prune', 'survey']);
   });
 
   test('prune new backups while a copy takes hours', async () => {
     const { clock, jobs } = await run({
-      answer: ({ verb }) => {
-        if (verb === 'survey')
+      answer: ({ kind }) => {
+        if (kind === 'survey')
           return inventoryResult(START - 30 * MINUTE, { stores: [{ store: 's3', newestVerifiedMs: START, missing: 1 }] });
-        if (verb === 'copy') return NEVER;
-        return verb === 'backup' ? backupResult() : undefined;
+        if (kind === 'copy') return NEVER;
+        return kind === 'backup' ? backupResult() : undefined;
       },
     });
     await clock.advance(2 * HOUR + MINUTE);
-    const count = (wanted: string): number => jobs.verbs().filter((verb) => verb === wanted).length;
+    const count = (wanted: string): number => jobs.kinds().filter((kind) => kind === wanted).length;
     expect([count('backup'), count('prune'), count('copy')]).toEqual([3, 3, 1]);
   });
 
   test('report that nothing was pruned because a store cannot be listed', async () => {
     const { clock, lines, metric } = await run({
       answer: (job) => {
-        if (job.verb === 'prune') return { lines: [], skipped: [{ store: 's3', message: 'no route' }] };
-        return job.verb === 'backup' ? backupResult() : undefined;
+        if (job.kind === 'prune') return { lines: [], skipped: [{ store: 's3', message: 'no route' }] };
+        return job.kind === 'backup' ? backupResult() : undefined;
       },
     });
     await clock.advance(MINUTE);
@@ -276,8 +276,8 @@ describe('post-backup tasks', () => {
   test('report a copy that cannot be completed, with store and reason', async () => {
     const { lines } = await run({
       answer: (job) => {
-        if (job.verb === 'survey') return inventoryResult(START, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] });
-        return job.verb === 'copy' ? [{ id: 'x', to: 's3', outcome: 'failed', error: { code: 'store-denied', message: 'no' } }] : undefined;
+        if (job.kind === 'survey') return inventoryResult(START, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] });
+        return job.kind === 'copy' ? [{ id: 'x', to: 's3', outcome: 'failed', error: { code: 'store-denied', message: 'no' } }] : undefined;
       },
     });
     expect(lines.find(({ message }) => message.includes('could not be completed'))?.fields).toMatchObject({
@@ -300,14 +300,14 @@ describe('proofs', () => {
     const cluster = await run({
       startMs,
       config: clusterConfig({ proof: { ...clusterConfig().proof, ...config }, backup: { schedule } }),
-      answer: ({ verb }) =>
-        verb === 'survey'
+      answer: ({ kind }) =>
+        kind === 'survey'
           ? inventoryResult(startMs - 10_000, { proof: wanting })
-          : verb === 'prove'
+          : kind === 'prove'
             ? { cluster: 'prod', lines }
             : undefined,
     });
-    const proves = (): number => cluster.jobs.verbs().filter((verb) => verb === 'prove').length;
+    const proves = (): number => cluster.jobs.kinds().filter((kind) => kind === 'prove').length;
     return { ...cluster, proves };
   }
 

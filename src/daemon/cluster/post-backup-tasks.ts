@@ -210,7 +210,7 @@ export class PostBackupTasks {
     this.#deliveryDue = true;
     // A running copy may still use files that look like leftovers.
     if (clock.monotonicMs() >= this.#sweepDueMs && this.#copies === undefined) {
-      const isSwept = await this.#run({ verb: 'sweep', request: { cluster } });
+      const isSwept = await this.#run({ kind: 'sweep', request: { cluster } });
       if (isSwept) this.#sweepDueMs = clock.monotonicMs() + SWEEP_INTERVAL_MS;
     }
     await this.#prove();
@@ -222,13 +222,13 @@ export class PostBackupTasks {
   }
 
   /** @returns undefined if the job failed */
-  async #run<V extends JobKind>(job: JobRequest & { readonly verb: V }): Promise<JobResult<V> | undefined> {
+  async #run<V extends JobKind>(job: JobRequest & { readonly kind: V }): Promise<JobResult<V> | undefined> {
     const { queue, logger, metrics } = this.#context;
     const result = await queue.submit<V>(job).done;
     if (!(result instanceof WardenError)) return result;
-    if (job.verb === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
+    if (job.kind === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
     if (result.code !== 'interrupted')
-      logger.warn({ verb: job.verb, error: result }, 'a post-backup task failed; the daemon will retry it');
+      logger.warn({ verb: job.kind, error: result }, 'a post-backup task failed; the daemon will retry it');
     return undefined;
   }
 
@@ -241,11 +241,11 @@ export class PostBackupTasks {
     const clusterId = this.#relatedClusterId();
     const request = {
       cluster,
-      ...(graceMs === undefined ? {} : { patienceMs: graceMs }),
+      ...(graceMs === undefined ? {} : { graceMs }),
       ...(clusterId === undefined ? {} : { clusterId }),
     };
     const newestBefore = this.#stored.newest;
-    const listed = await this.#run({ verb: 'survey', request });
+    const listed = await this.#run({ kind: 'survey', request });
     // The inventory has counted the backups of a different cluster.
     if (listed !== undefined && clusterId !== this.#relatedClusterId()) return this.#takeInventory(graceMs);
     // A backup has ended meanwhile, and the listing may lack it.
@@ -278,7 +278,7 @@ export class PostBackupTasks {
   async #prune(): Promise<void> {
     const { logger, metrics } = this.#context;
     const cluster = this.#config.name;
-    const result = await this.#run({ verb: 'prune', request: { cluster } });
+    const result = await this.#run({ kind: 'prune', request: { cluster } });
     if (result === undefined) return;
     recordPrune(metrics, cluster, result.lines);
     // Until this store can be listed again, the others remove backups only when they are short of space.
@@ -295,12 +295,12 @@ export class PostBackupTasks {
   /** Uploads the local change log segments, because the daemon that is now active cannot read this daemon's directory. */
   async #deliver(): Promise<void> {
     if (!this.#deliveryDue || this.#config.changes.keepMs === undefined) return;
-    const result = await this.#run({ verb: 'deliver', request: { cluster: this.#config.name } });
+    const result = await this.#run({ kind: 'deliver', request: { cluster: this.#config.name } });
     this.#deliveryDue = result === undefined || result.waiting > 0;
   }
 
   async #join(): Promise<void> {
-    const joined = await this.#run({ verb: 'join', request: { cluster: this.#config.name } });
+    const joined = await this.#run({ kind: 'join', request: { cluster: this.#config.name } });
     this.#logNotes(joined?.flatMap(({ remark }) => remark ?? []) ?? []);
   }
 
@@ -319,7 +319,7 @@ export class PostBackupTasks {
     const wanting = this.#stored.inventory?.proof.wanting ?? [];
     const isPossible = wanting.some(({ id, code }) => !this.#unprovable.has(id) && (open || code !== 'stall-too-long'));
     if (!proof.enabled || !isPossible) return;
-    const result = await this.#run({ verb: 'prove', request: { cluster } });
+    const result = await this.#run({ kind: 'prove', request: { cluster } });
     if (result === undefined) return;
     recordDeferredProofs(metrics, cluster, result);
     for (const { id, outcome, code, reason, disagreement } of result.lines) {
@@ -333,7 +333,7 @@ export class PostBackupTasks {
   async #index(): Promise<void> {
     const { name: cluster, index } = this.#config;
     if (!index.enabled || !this.#indexDue || this.#stored.inventory?.newest === undefined) return;
-    const lines = await this.#run({ verb: 'index', request: { cluster } });
+    const lines = await this.#run({ kind: 'index', request: { cluster } });
     if (lines === undefined) return;
     const failed = lines.filter(({ outcome }) => outcome === 'failed');
     // Without the private key, a retry cannot help.
@@ -352,7 +352,7 @@ export class PostBackupTasks {
     const which = [...new Set(ids)].filter((id) => !this.#verified.has(id));
     if (which.length === 0) return;
     const { name: cluster, verify } = this.#config;
-    const lines = await this.#run({ verb: 'verify', request: { cluster, which, level: verify.level } });
+    const lines = await this.#run({ kind: 'verify', request: { cluster, which, level: verify.level } });
     if (lines === undefined) return;
     for (const id of which) this.#verified.add(id);
     for (const { id, store, outcome, code, reason } of lines)
@@ -372,7 +372,7 @@ export class PostBackupTasks {
       before = missing();
       const wereWaiting = this.#hasWaitingBackups();
       logger.info({}, 'completing missing copies');
-      const lines = await this.#run({ verb: 'copy', request: { cluster: this.#config.name } });
+      const lines = await this.#run({ kind: 'copy', request: { cluster: this.#config.name } });
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
       for (const { id, to, error } of failed)
         logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');

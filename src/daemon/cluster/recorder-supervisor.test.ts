@@ -20,37 +20,37 @@ const report: RecordingReport = {
 const need = { reason: 'compacted', sinceMs: START_MS } as const;
 
 function open(cluster = config) {
-  const fakes = fakeContext(START_MS, ({ verb }) => (verb === 'backup' ? {} : NEVER));
+  const fakes = fakeContext(START_MS, ({ kind }) => (kind === 'backup' ? {} : NEVER));
   const { queue, clock, jobs } = fakes;
   const recording = new RecorderSupervisor(cluster, fakes.context, {
     backupNow: () => ({
       joined: false,
-      job: queue.submit({ verb: 'backup', request: { cluster: 'prod', acceptCluster: false, onNewGeneration: 'open' } }),
+      job: queue.submit({ kind: 'backup', request: { cluster: 'prod', acceptCluster: false, onNewGeneration: 'open' } }),
     }),
     changed: () => undefined,
   });
   const tick = (): number => recording.tick(clock.now());
   const sendReport = (part: Partial<RecordingReport>): void =>
-    jobs.started.findLast(({ job }) => job.verb === 'record')!.progress({ step: 'record', changes: { ...report, ...part } });
+    jobs.started.findLast(({ job }) => job.kind === 'record')!.progress({ step: 'record', changes: { ...report, ...part } });
   return { ...fakes, recording, tick, tell: sendReport };
 }
 
 describe('change log recording', () => {
   test('runs only with changes.keep, and only while this daemon is active for the cluster', async () => {
     const off = open(clusterConfig());
-    expect([off.tick(), off.jobs.verbs()]).toEqual([Infinity, []]);
+    expect([off.tick(), off.jobs.kinds()]).toEqual([Infinity, []]);
     const { tick, jobs, lead } = open();
     tick();
-    expect(jobs.verbs()).toEqual(['record']);
+    expect(jobs.kinds()).toEqual(['record']);
     lead({ role: 'standby', leader: 'other' });
     tick();
     expect(jobs.started[0]!.signal.aborted).toBe(true);
     await settle();
     tick();
-    expect(jobs.verbs()).toEqual(['record']);
+    expect(jobs.kinds()).toEqual(['record']);
     lead({ role: 'leader' });
     tick();
-    expect(jobs.verbs()).toEqual(['record', 'record']);
+    expect(jobs.kinds()).toEqual(['record', 'record']);
   });
 
   test('restarts after a reload that changes its settings, and with a delay after a crash', async () => {
@@ -59,18 +59,18 @@ describe('change log recording', () => {
     recording.configure(config, false);
     await settle();
     tick();
-    expect(jobs.verbs()).toHaveLength(1);
+    expect(jobs.kinds()).toHaveLength(1);
     recording.configure(config, true);
     await settle();
     tick();
-    expect(jobs.verbs()).toHaveLength(2);
+    expect(jobs.kinds()).toHaveLength(2);
     jobs.started[1]!.reject(new WardenError('job-crashed', 'gone'));
     await settle();
     tick();
-    expect(jobs.verbs()).toHaveLength(2);
+    expect(jobs.kinds()).toHaveLength(2);
     await clock.advance(5000);
     tick();
-    expect(jobs.verbs()).toHaveLength(3);
+    expect(jobs.kinds()).toHaveLength(3);
   });
 
   test('takes a backup immediately when the change log needs one, and another ten minutes later if that did not help', async () => {

@@ -115,7 +115,7 @@ export class RecorderSupervisor {
     this.#counted = 0;
     const startedMs = clock.monotonicMs();
     const submitted = queue.submit(
-      { verb: 'record', request: { cluster: this.#config.name } },
+      { kind: 'record', request: { cluster: this.#config.name } },
       { onProgress: ({ changes }) => this.#handleReport(changes as RecordingReport | undefined) },
     );
     const run = { id: submitted.id, stopped: false, done: Promise.resolve() };

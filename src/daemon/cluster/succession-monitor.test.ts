@@ -13,7 +13,7 @@ const HEAD = { id: '20261122T110000000Z-aaaaaa', time: '2026-11-22T11:00:00.000Z
 
 function monitorOf(inEtcd: readonly Succession[] = []) {
   const failed = [{ store: 'local', reason: 'down' }];
-  const fake = fakeContext(NOW_MS, ({ verb }) => (verb === 'succession' ? { records: [], failed: [...failed] } : undefined));
+  const fake = fakeContext(NOW_MS, ({ kind }) => (kind === 'succession' ? { records: [], failed: [...failed] } : undefined));
   const outcomes: WardenError[] = [];
   let backups = 0;
   const inventory = { ...inventoryResult(NOW_MS), head: HEAD };
@@ -52,7 +52,7 @@ function monitorOf(inEtcd: readonly Succession[] = []) {
 test('a cluster that continues its backups causes no job', async () => {
   const { probe, backups, jobs } = monitorOf();
   await probe({}, 3);
-  expect([backups(), jobs.verbs()]).toEqual([0, []]);
+  expect([backups(), jobs.kinds()]).toEqual([0, []]);
 });
 
 test.each([
@@ -94,6 +94,6 @@ test('a record that is only in etcd is offered to the stores until all of them h
   await probe({ clusterId: 0xbn }, 2);
   failed.pop();
   await probe({ clusterId: 0xbn }, 5);
-  const job = { verb: 'succession', request: { cluster: 'prod', records: [sampleSuccession()] } };
+  const job = { kind: 'succession', request: { cluster: 'prod', records: [sampleSuccession()] } };
   expect(jobs.started.map((each) => each.job)).toEqual([job, job, job]);
 });

@@ -182,7 +182,7 @@ export class SuccessionMonitor {
     const isDue = hasNews || clock.monotonicMs() - this.#syncedMs >= STORES_INTERVAL_MS;
     if (!isNeeded || !isDue || this.#syncing !== undefined || this.#config.backup.stores.length === 0) return;
     this.#syncedMs = clock.monotonicMs();
-    this.#syncing = queue.submit({ verb: 'succession', request: { cluster: this.#config.name, records } }).done.then((result) => {
+    this.#syncing = queue.submit({ kind: 'succession', request: { cluster: this.#config.name, records } }).done.then((result) => {
       this.#syncing = undefined;
       if (result instanceof WardenError) return logger.debug({ error: result }, 'cannot read the succession records in the stores');
       for (const { store, reason } of result.failed)

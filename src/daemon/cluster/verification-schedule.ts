@@ -50,7 +50,7 @@ export class VerificationSchedule {
     for (const { id, store } of due) {
       if (stopping.aborted) return;
       const request = { cluster, which: [id], store, level: verify.level };
-      const lines = await queue.submit({ verb: 'verify', request }).done;
+      const lines = await queue.submit({ kind: 'verify', request }).done;
       if (lines instanceof WardenError) {
         if (lines.code === 'interrupted') return;
         metrics.add('etcd_warden_verifications_total', { cluster, store, level: verify.level, outcome: 'inconclusive' });

@@ -92,7 +92,7 @@ export async function runInChild(options: ChildOptions): Promise<unknown> {
     after(stopMs, () => child.kill('SIGTERM'));
     after(stopMs * 1.5, kill);
   };
-  const requestYield = (): void => send(child, { type: 'hurry' });
+  const requestYield = (): void => send(child, { type: 'yield' });
   children.add(child);
   signal.addEventListener('abort', requestStop, { once: true });
   yieldSignal?.addEventListener('abort', requestYield, { once: true });
@@ -243,8 +243,8 @@ const JOB_NAMES: Partial<Record<JobKind, string>> = {
   succession: 'succession record',
 };
 
-export function describeJob({ verb, request: { cluster } }: JobRequest): string {
-  const job = `the ${JOB_NAMES[verb] ?? verb} job`;
+export function describeJob({ kind, request: { cluster } }: JobRequest): string {
+  const job = `the ${JOB_NAMES[kind] ?? kind} job`;
   return cluster === NO_CLUSTER ? job : `${job} of ${cluster}`;
 }
 

@@ -51,10 +51,10 @@ const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>
 export function createJobExecutor(config: () => Config, logger: Logger, { disks, abandonedJobs }: HangTrackers): JobExecutor {
   const stopMs = (): number => config().daemon.graceMs * STOP_SHARE;
   const subscribeToHungDisks = (listener: (directory: string) => void): (() => void) => disks.subscribe(listener);
-  const abandon = (pid: number, { verb, request: { cluster } }: JobRequest, paths: readonly string[]): void => {
+  const abandon = (pid: number, { kind, request: { cluster } }: JobRequest, paths: readonly string[]): void => {
     const hung = disks.hung.map(({ path }) => path);
     const waitsFor = paths.filter((path) => hung.includes(path));
-    abandonedJobs.add({ pid, verb, cluster, stores: waitsFor.length === 0 ? paths : waitsFor, sinceMs: Date.now() });
+    abandonedJobs.add({ pid, verb: kind, cluster, stores: waitsFor.length === 0 ? paths : waitsFor, sinceMs: Date.now() });
     // A job that gave up on a slow store never stalled, so no probe has run yet. Until one has, all of its stores are blocked.
     if (waitsFor.length === 0) disks.probeSuspects(paths);
   };
@@ -63,7 +63,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
 
   const host = ({ hostedJobs, signal, started }: ProcessOptions, more: Partial<ChildOptions>): Promise<unknown> =>
     runInChild({
-      job: { verb: 'host', request: { cluster: NO_CLUSTER } },
+      job: { kind: 'host', request: { cluster: NO_CLUSTER } },
       configuration: emptyConfiguration(config()),
       logger,
       progress: () => undefined,
@@ -78,7 +78,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     });
   const openWorker: OpenProcess = (options) =>
     host(options, {
-      name: () => (options.latest().job.verb === 'doctor' ? 'the doctor process' : describeJob(options.latest().job)),
+      name: () => (options.latest().job.kind === 'doctor' ? 'the doctor process' : describeJob(options.latest().job)),
       isStalled: (forMs) => options.latest().isStalled?.(forMs) === true,
       onAbandoned: (pid) => options.latest().onAbandoned?.(pid),
     });
@@ -89,24 +89,24 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
       stallMs: RECORDER_STALL_TIMEOUT_MS,
       environment: { UV_THREADPOOL_SIZE: RECORDER_THREADS, ...process.env },
       onAbandoned: (pid) =>
-        abandon(pid, { verb: 'record', request: { cluster: NO_CLUSTER } }, directoriesOf(Object.values(config().stores))),
+        abandon(pid, { kind: 'record', request: { cluster: NO_CLUSTER } }, directoriesOf(Object.values(config().stores))),
     }),
   );
 
   return async (job, hooks) => {
-    const { verb, request } = job;
+    const { kind, request } = job;
     const { cluster } = request;
     const jobConfig = configurationFor(cluster, config());
-    const stores = closeBlockedStores(jobConfig.stores, verb, { hung: disks.hung, abandoned: abandonedJobs.known });
+    const stores = closeBlockedStores(jobConfig.stores, kind, { hung: disks.hung, abandoned: abandonedJobs.known });
     const local = Object.values(stores).filter((store) => store.type === 'local' && store.closed === undefined);
     const options = {
       ...hooks,
       job,
       configuration: packConfig({ ...jobConfig, stores }),
-      logger: logger.child({ ...(cluster === NO_CLUSTER ? {} : { cluster }), job: verb }),
+      logger: logger.child({ ...(cluster === NO_CLUSTER ? {} : { cluster }), job: kind }),
       stopMs,
     };
-    const recorded = verb === 'record' ? jobConfig.clusters[cluster] : undefined;
+    const recorded = kind === 'record' ? jobConfig.clusters[cluster] : undefined;
     if (recorded !== undefined) return recorders.run(options, disksOf(jobConfig, recorded, await readMounts()));
     const hangHooks = {
       isStalled(forMs: number): boolean {
@@ -117,8 +117,8 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
       },
       onAbandoned: (pid: number) => abandon(pid, job, directoriesOf(local)),
     };
-    if (verb === 'doctor') return workers.normal.runShared({ ...options, ...hangHooks });
-    const priority = POOLED_JOB_PRIORITIES[verb];
+    if (kind === 'doctor') return workers.normal.runShared({ ...options, ...hangHooks });
+    const priority = POOLED_JOB_PRIORITIES[kind];
     // After a hung call, one of the process's threads may still be blocked.
     if (priority !== undefined) return workers[priority].run({ ...options, ...hangHooks }, () => disks.hung.length === 0);
     return runInChild({ ...options, ...hangHooks, subscribeToHungDisks, killTimeoutMs: killTimeoutOf(hooks.signal) });
@@ -140,7 +140,7 @@ export function createDiskProbe(config: () => Config, logger: Logger): ProbeDisk
   return async ({ path }, onStarted, signal) => {
     let pid = 0;
     await runInChild({
-      job: { verb: 'probe', request: { cluster: NO_CLUSTER, path } },
+      job: { kind: 'probe', request: { cluster: NO_CLUSTER, path } },
       configuration: emptyConfiguration(config()),
       logger,
       progress: () => onStarted(pid),

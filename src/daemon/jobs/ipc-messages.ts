@@ -37,15 +37,14 @@ export interface StartMessage {
 }
 
 /**
- * `hurry`: other jobs are waiting for this job. `hangs`: the disks of these directories are not responding. `to`: a
+ * `yield`: other jobs are waiting for this job. `hangs`: the disks of these directories are not responding. `to`: a
  * message for one of the jobs that share the process.
  *
- * `hurry` (a request to yield) and `folders` (directories) keep their names, because a running daemon starts jobs of a
- * newer binary.
+ * `hangs` keeps its shape, because it can arrive before `start`, which compares the builds.
  */
 export type ParentMessage =
   | StartMessage
-  | { readonly type: 'hurry' }
+  | { readonly type: 'yield' }
   | { readonly type: 'stop' }
   | { readonly type: 'hangs'; readonly folders: readonly string[] }
   | { readonly type: 'to'; readonly id: string; readonly message: StartMessage | { readonly type: 'stop' } };

@@ -6,11 +6,11 @@ import type { JobRequest } from './registry.ts';
 const start = (): ReturnType<typeof fakeContext> => fakeContext(1_000_000);
 
 const backup = (cluster: string): JobRequest => ({
-  verb: 'backup',
+  kind: 'backup',
   request: { cluster, acceptCluster: false, onNewGeneration: 'open' },
 });
-const light = (verb: 'survey' | 'prune' | 'sweep' | 'copy', cluster: string): JobRequest => ({ verb, request: { cluster } });
-const maintain = (cluster: string): JobRequest => ({ verb: 'maintain', request: { cluster, work: { kind: 'routine' }, elected: true } });
+const light = (kind: 'survey' | 'prune' | 'sweep' | 'copy', cluster: string): JobRequest => ({ kind, request: { cluster } });
+const maintain = (cluster: string): JobRequest => ({ kind: 'maintain', request: { cluster, work: { kind: 'routine' }, elected: true } });
 
 describe('the job queue', () => {
   test('runs one backup at a time', async () => {
@@ -42,20 +42,20 @@ describe('the job queue', () => {
     queue.submit(light('copy', 'a'));
     queue.submit(backup('a'));
     queue.submit(light('survey', 'a'));
-    expect(jobs.verbs()).toEqual(['copy', 'backup', 'survey']);
+    expect(jobs.kinds()).toEqual(['copy', 'backup', 'survey']);
   });
 
   test('runs post-backup jobs concurrently with the next backup', () => {
     const { queue, jobs } = start();
     const later: JobRequest[] = [
-      { verb: 'index', request: { cluster: 'a' } },
-      { verb: 'verify', request: { cluster: 'a', which: 'all', level: 'proved' } },
-      { verb: 'drill', request: { cluster: 'b' } },
+      { kind: 'index', request: { cluster: 'a' } },
+      { kind: 'verify', request: { cluster: 'a', which: 'all', level: 'proved' } },
+      { kind: 'drill', request: { cluster: 'b' } },
     ];
     for (const job of later) queue.submit(job);
     queue.submit(backup('a'));
     // They run one at a time, alongside the backups.
-    expect(jobs.verbs()).toEqual(['index', 'backup']);
+    expect(jobs.kinds()).toEqual(['index', 'backup']);
   });
 
   test('cuts a running backup short if another is waiting, and starts the next one while the key index is built', async () => {
@@ -90,16 +90,16 @@ describe('the job queue', () => {
 
   test('stops a proof for a backup of the same cluster, and starts no proof during the backup', async () => {
     const { queue, jobs } = start();
-    const prove: JobRequest = { verb: 'prove', request: { cluster: 'a' } };
+    const prove: JobRequest = { kind: 'prove', request: { cluster: 'a' } };
     const proof = queue.submit(prove);
     queue.submit(backup('a'));
     expect(await proof.done).toMatchObject({ code: 'interrupted' });
     queue.submit(prove);
     await settle();
-    expect(jobs.verbs()).toEqual(['prove', 'backup']);
+    expect(jobs.kinds()).toEqual(['prove', 'backup']);
     jobs.started[1]!.resolve({});
     await settle();
-    expect(jobs.verbs()).toEqual(['prove', 'backup', 'prove']);
+    expect(jobs.kinds()).toEqual(['prove', 'backup', 'prove']);
   });
 
   test('starts more jobs alongside slow jobs, up to a limit', async () => {
@@ -124,7 +124,7 @@ describe('the job queue', () => {
       jobs.started[index]!.resolve({});
       await settle();
     }
-    expect(jobs.verbs()).toEqual(['sweep', 'survey', 'prune', 'sweep']);
+    expect(jobs.kinds()).toEqual(['sweep', 'survey', 'prune', 'sweep']);
   });
 
   test('gives each failure a known error code', async () => {
@@ -157,12 +157,12 @@ describe('the job queue', () => {
     const { queue, jobs } = start();
     queue.submit(backup('a'));
     queue.submit(backup('b'));
-    const proof = queue.submit({ verb: 'prove', request: { cluster: 'b' } });
+    const proof = queue.submit({ kind: 'prove', request: { cluster: 'b' } });
     const closing = queue.close();
     expect(await proof.done).toMatchObject({ code: 'interrupted' });
     jobs.started[0]!.resolve({});
     await closing;
-    expect(jobs.verbs()).toEqual(['backup']);
+    expect(jobs.kinds()).toEqual(['backup']);
   });
 
   test('keeps the last hundred jobs', async () => {
@@ -186,7 +186,7 @@ describe('the job queue', () => {
   });
 
   describe('maintenance', () => {
-    const prove: JobRequest = { verb: 'prove', request: { cluster: 'a' } };
+    const prove: JobRequest = { kind: 'prove', request: { cluster: 'a' } };
 
     test.each<[string, JobRequest]>([
       ['backup', backup('a')],
@@ -196,7 +196,7 @@ describe('the job queue', () => {
       first.queue.submit(reads);
       first.queue.submit(maintain('a'), { urgent: true });
       first.queue.submit(maintain('b'));
-      expect(first.jobs.verbs()).toEqual([reads.verb, 'maintain']);
+      expect(first.jobs.kinds()).toEqual([reads.kind, 'maintain']);
       expect(first.jobs.started[1]!.job.request.cluster).toBe('b');
       first.jobs.started[0]!.resolve({});
       await settle();
@@ -206,20 +206,20 @@ describe('the job queue', () => {
       second.queue.submit(maintain('a'));
       second.queue.submit(reads);
       second.queue.submit(backup('b'));
-      expect(second.jobs.started.map(({ job }) => `${job.verb} ${job.request.cluster}`)).toEqual(['maintain a', 'backup b']);
+      expect(second.jobs.started.map(({ job }) => `${job.kind} ${job.request.cluster}`)).toEqual(['maintain a', 'backup b']);
       second.jobs.started[0]!.resolve({});
       second.jobs.started[1]!.resolve({});
       await settle();
-      expect(second.jobs.verbs()[2]).toBe(reads.verb);
+      expect(second.jobs.kinds()[2]).toBe(reads.kind);
     });
 
     test('cuts a running backup short, and starts while the key index is built', () => {
       const { queue, jobs } = start();
       queue.submit(backup('a'));
       queue.submit(maintain('a'), { urgent: true });
-      expect([jobs.verbs(), jobs.started[0]!.yieldSignal.aborted]).toEqual([['backup'], true]);
+      expect([jobs.kinds(), jobs.started[0]!.yieldSignal.aborted]).toEqual([['backup'], true]);
       jobs.started[0]!.progress({ step: 'index' });
-      expect(jobs.verbs()).toEqual(['backup', 'maintain']);
+      expect(jobs.kinds()).toEqual(['backup', 'maintain']);
     });
 
     test('starts after a waiting backup, unless it is urgent', async () => {
@@ -227,9 +227,9 @@ describe('the job queue', () => {
       queue.submit(backup('b'));
       queue.submit(backup('a'));
       queue.submit(maintain('a'));
-      expect(jobs.verbs()).toEqual(['backup']);
+      expect(jobs.kinds()).toEqual(['backup']);
       queue.submit(maintain('a'), { urgent: true });
-      expect(jobs.verbs()).toEqual(['backup', 'maintain']);
+      expect(jobs.kinds()).toEqual(['backup', 'maintain']);
       jobs.started[0]!.resolve({});
       jobs.started[1]!.resolve({});
       await settle();
@@ -242,7 +242,7 @@ describe('the job queue', () => {
       queue.submit(backup('a'));
       for (const round of [1, 2]) {
         queue.submit(maintain('a'), { urgent: true });
-        expect(jobs.verbs()[round]).toBe('maintain');
+        expect(jobs.kinds()[round]).toBe('maintain');
         jobs.started[round]!.resolve({});
         await settle();
       }
@@ -250,10 +250,10 @@ describe('the job queue', () => {
       expect(jobs.started).toHaveLength(3);
       jobs.started[0]!.resolve({});
       await settle();
-      expect(jobs.verbs().slice(3)).toEqual(['backup']);
+      expect(jobs.kinds().slice(3)).toEqual(['backup']);
       jobs.started[3]!.resolve({});
       await settle();
-      expect(jobs.verbs().slice(4)).toEqual(['maintain']);
+      expect(jobs.kinds().slice(4)).toEqual(['maintain']);
     });
 
     test('runs once for each cluster, and for two clusters at a time unless it is urgent', () => {

@@ -114,8 +114,8 @@ export class JobQueue {
     this.#clock = clock;
     this.#metrics = metrics;
     // Prometheus cannot see the first increase of a counter that did not exist before.
-    for (const [verb, { lane }] of Object.entries(JOBS))
-      if (lane !== 'unqueued') for (const outcome of OUTCOMES) metrics.add('etcd_warden_jobs_total', { verb, outcome }, 0);
+    for (const [kind, { lane }] of Object.entries(JOBS))
+      if (lane !== 'unqueued') for (const outcome of OUTCOMES) metrics.add('etcd_warden_jobs_total', { verb: kind, outcome }, 0);
   }
 
   /**
@@ -124,13 +124,13 @@ export class JobQueue {
    * @param options.onProgress called for each progress event
    */
   submit<V extends JobKind>(
-    job: JobRequest & { readonly verb: V },
+    job: JobRequest & { readonly kind: V },
     { urgent = false, onStep, onProgress }: SubmitOptions = {},
   ): Submitted<V> {
     const { promise: ended, resolve: settle } = Promise.withResolvers<Outcome>();
     const entry: Entry = {
       id: randomUUID(),
-      kind: job.verb,
+      kind: job.kind,
       cluster: job.request.cluster,
       state: 'queued',
       queuedAtMs: this.#clock.now(),

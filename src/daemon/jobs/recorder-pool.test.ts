@@ -47,7 +47,7 @@ function fakes() {
     const ended = recorders
       .run(
         {
-          job: { verb: 'record', request: { cluster } },
+          job: { kind: 'record', request: { cluster } },
           configuration: `settings of ${cluster}`,
           logger: logger.child({ cluster }),
           progress: (event) => progress.push(event),

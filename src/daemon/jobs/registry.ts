@@ -108,11 +108,11 @@ export const JOBS = {
     lane: 'light',
     order: 0,
     exclusive: false,
-    /** `patienceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
-    run: (request: ClusterRequest & { readonly patienceMs?: number; readonly clusterId?: string }, context) =>
+    /** `graceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
+    run: (request: ClusterRequest & { readonly graceMs?: number; readonly clusterId?: string }, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
         const { takeInventory } = await import('../../backup/inventory/inventory.ts');
-        return takeInventory(stores, cluster, context, request.patienceMs, request.clusterId);
+        return takeInventory(stores, cluster, context, request.graceMs, request.clusterId);
       }),
   },
   prune: {
@@ -223,19 +223,18 @@ export const JOBS = {
 export type JobKind = keyof typeof JOBS;
 
 /**
- * A job kind and its request, as the daemon sends them to the job's process. The job kinds and fields keep their names,
- * because a running daemon starts jobs of a newer binary: `verb` is the job kind, `survey` takes an inventory, `others`
- * discovers clusters, `patienceMs` is a grace period, and `memory` is the doctor's state.
+ * A job kind and its request, as the daemon sends them to the job's process. The kinds keep their names, because metrics
+ * and the API show them as `verb`: `survey` takes an inventory, and `others` discovers clusters.
  */
-export type JobRequest = { [V in JobKind]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[JobKind];
+export type JobRequest = { [V in JobKind]: { readonly kind: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[JobKind];
 
 /** What the job sends back, as JSON. */
 export type JobResult<V extends JobKind> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
 
 /** @throws WardenError */
-export function runJob({ verb, request }: JobRequest, context: JobContext): Promise<unknown> {
+export function runJob({ kind, request }: JobRequest, context: JobContext): Promise<unknown> {
   // JobRequest pairs each job kind with its own request type, but TypeScript loses the pairing on destructuring.
-  const run: (request: never, context: JobContext) => Promise<unknown> = JOBS[verb].run;
+  const run: (request: never, context: JobContext) => Promise<unknown> = JOBS[kind].run;
   const nested = splitClusterName(request.cluster);
   if (nested === undefined) return run(request as never, context);
   return run({ ...request, cluster: nested.cluster } as never, { ...context, config: belowPrefix(context.config, nested.prefix) });

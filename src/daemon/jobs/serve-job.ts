@@ -46,7 +46,7 @@ export function serveJob(runJob: RunJob): void {
 
   process.on('message', (message: ParentMessage) => {
     if (message.type === 'stop') abort('the daemon is shutting down');
-    else if (message.type === 'hurry') own.requestYield();
+    else if (message.type === 'yield') own.requestYield();
     else if (message.type === 'hangs') markDisksHung(message.folders);
     else if (message.type === 'to') dispatchToHostedJob(message.id, message.message);
     else own.start(message);
@@ -101,10 +101,10 @@ class RunningJob {
   }
 
   async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
-    const { lane, exclusive } = JOBS[job.verb];
+    const { lane, exclusive } = JOBS[job.kind];
     // Nothing waits for these jobs, so etcd on this host and other backups get the CPU first.
     if (lane === 'heavy' && !exclusive) setLowPriority();
-    process.title = `etcd-warden ${job.verb}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
+    process.title = `etcd-warden ${job.kind}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
     // These are the credentials for object stores. /proc shows only the environment with which the process was started.
     Object.assign(process.env, environment);
     try {

@@ -29,7 +29,7 @@ test('a small job reuses the process of an earlier job, unless a disk hangs or t
     );
   });
   const hostedJobOf = (cluster: string) => ({
-    job: { verb: 'survey', request: { cluster } } as const,
+    job: { kind: 'survey', request: { cluster } } as const,
     configuration: '{}',
     logger: silentLogger,
     progress: () => undefined,

@@ -82,7 +82,7 @@ describe('kill -9', () => {
     expect(crashed, crashed.stderr + crashed.stdout).toMatchObject({ signal: 'SIGKILL' });
     await expectNothingDamaged();
 
-    await runJob({ verb: 'prune', request: { cluster: 'main' } }, subject.context());
+    await runJob({ kind: 'prune', request: { cluster: 'main' } }, subject.context());
     await sweepUntilClean();
     const listed = await expectNothingDamaged();
     expect(listed.backups.map((backup) => backup.id)).toEqual([second.id]);
@@ -116,7 +116,7 @@ async function expectCompleteOrNothing(when: string): Promise<Catalog> {
     for (const copy of backup.copies.filter((each) => each.manifest === 'present')) expect(copy, when).toMatchObject({ data: 'present' });
   }
   const lines = (await runJob(
-    { verb: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } },
+    { kind: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } },
     subject.context(),
   )) as readonly VerifyLine[];
   for (const line of lines) expect(line, when).toMatchObject({ outcome: 'ok', level: 'content' });
@@ -136,7 +136,7 @@ async function readStores(): Promise<Catalog> {
 
 /** Sweeps as the daemon does at startup, with the clock set past the grace period to avoid waiting. */
 async function sweepUntilClean(): Promise<void> {
-  await runJob({ verb: 'sweep', request: { cluster: 'main' } }, subject.context({ now: () => new Date(Date.now() + 60_000) }));
+  await runJob({ kind: 'sweep', request: { cluster: 'main' } }, subject.context({ now: () => new Date(Date.now() + 60_000) }));
 }
 
 async function countUploads(): Promise<number> {

@@ -361,7 +361,7 @@ test('temporary files of a different version, a running process or a different u
     others.push(foreign);
   }
   for (const name of others) utimesSync(join(instance.disk, '.tmp', name), new Date(0), new Date(0));
-  await runJob({ verb: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 48 * 3_600_000) }));
+  await runJob({ kind: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 48 * 3_600_000) }));
   expect(readdirSync(join(instance.disk, '.tmp')).toSorted()).toEqual(others.toSorted());
 });
 
@@ -407,7 +407,7 @@ describe('the state directory can be discarded at any time', () => {
     const instance = subject(small, { schedule: '*/2 * * * * *' });
     // Create the state that a daemon would have left, without running one.
     const first = await instance.backup();
-    await runJob({ verb: 'survey', request: { cluster: 'main' } }, instance.context());
+    await runJob({ kind: 'survey', request: { cluster: 'main' } }, instance.context());
     mkdirSync(join(directory, 'state', 'schedule'));
     writeFileSync(
       join(directory, 'state', 'schedule', 'main.json'),

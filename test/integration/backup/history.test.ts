@@ -47,7 +47,7 @@ function ids(subject: Product): string[] {
 }
 
 async function prune(subject: Product): Promise<void> {
-  await runJob({ verb: 'prune', request: { cluster: 'main' } }, subject.context());
+  await runJob({ kind: 'prune', request: { cluster: 'main' } }, subject.context());
 }
 
 describe('two clusters behind one name', () => {

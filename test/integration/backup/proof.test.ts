@@ -149,11 +149,11 @@ describe('three members of 3.6', () => {
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', unproved: { code: 'stall-too-long' }, keyCount: expect.any(Number) as number });
     expect((await takeInventory(subject)).proof.wanting).toEqual([{ id: result.id, code: 'stall-too-long' }]);
-    const waiting = (await runJob({ verb: 'prove', request: { cluster: 'main' } }, subject.context())) as ProveResult;
+    const waiting = (await runJob({ kind: 'prove', request: { cluster: 'main' } }, subject.context())) as ProveResult;
     expect(waiting.lines).toMatchObject([{ id: result.id, outcome: 'waiting', code: 'stall-too-long' }]);
 
     const inWindow = subjectOf(cluster, { proof: { maxStall: '1ms', window: '* * * * *' } });
-    const { lines } = (await runJob({ verb: 'prove', request: { cluster: 'main' } }, inWindow.context())) as ProveResult;
+    const { lines } = (await runJob({ kind: 'prove', request: { cluster: 'main' } }, inWindow.context())) as ProveResult;
     expect(lines).toMatchObject([{ id: result.id, outcome: 'proved', proof: { revision: result.revision } }]);
     expect((await takeInventory(subject)).proof).toMatchObject({ newestProvedMs: expect.any(Number) as number, wanting: [] });
   });

@@ -90,11 +90,11 @@ function readStores(instance: Product): Promise<Catalog> {
 }
 
 const copyMissing = (instance: Product): Promise<readonly CopyLine[]> =>
-  runJob({ verb: 'copy', request: { cluster: 'main' } }, instance.context()) as Promise<readonly CopyLine[]>;
+  runJob({ kind: 'copy', request: { cluster: 'main' } }, instance.context()) as Promise<readonly CopyLine[]>;
 const prune = (instance: Product): Promise<PruneResult> =>
-  runJob({ verb: 'prune', request: { cluster: 'main' } }, instance.context()) as Promise<PruneResult>;
+  runJob({ kind: 'prune', request: { cluster: 'main' } }, instance.context()) as Promise<PruneResult>;
 const verify = (instance: Product): Promise<readonly VerifyLine[]> =>
-  runJob({ verb: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, instance.context()) as Promise<
+  runJob({ kind: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, instance.context()) as Promise<
     readonly VerifyLine[]
   >;
 
@@ -303,7 +303,7 @@ describe('a slow upload', () => {
     await running.done;
     proxy.clear();
     expect((await readStores(instance)).backups).toEqual([]);
-    await runJob({ verb: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 60_000) }));
+    await runJob({ kind: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 60_000) }));
     expect(await countUnfinishedUploads()).toBe(0);
     expect(objects(join(directory, 'state', 'spool'))).toEqual([]);
   });
@@ -401,7 +401,7 @@ describe('the object in the bucket differs from what was written', () => {
     expect(states(catalog)).toEqual([[id, 'complete']]);
     expect(catalog.oddities).toMatchObject([{ store: 's3', kind: 'manifest-of-another-cluster' }]);
     await prune(instance);
-    await runJob({ verb: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 60_000) }));
+    await runJob({ kind: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 60_000) }));
     expect(objects(onS3())).toContain(name.replace(id, foreignId));
   });
 

@@ -104,7 +104,7 @@ describe.concurrent('while a store is slow', () => {
     const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
     writeFileSync(instance.disk, 'a file where a directory should be');
     instance.proxy.fail({ verb: 'PutObject', path: '.db.zst', times: Infinity, action: 'stall' });
-    const running = instance.backup({ leaveBy: new Date().toISOString() });
+    const running = instance.backup({ deadline: new Date().toISOString() });
     await until(
       () => instance.proxy.requests.some(({ verb, path }) => verb === 'PutObject' && path.includes('.db.zst')),
       () => 'no upload started',
@@ -118,7 +118,7 @@ describe.concurrent('while a store is slow', () => {
       ],
     });
     instance.proxy.clear();
-    const lines = await runJob({ verb: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, instance.context());
+    const lines = await runJob({ kind: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, instance.context());
     expect((lines as { store: string }[]).filter(({ store }) => store === 'disk')).toMatchObject([{ outcome: 'ok' }]);
   });
 
@@ -169,7 +169,7 @@ describe.concurrent('while a store is slow', () => {
     expect(unfinished ?? []).toEqual([]);
     expect(readdirSync(join(instance.disk, '.tmp'))).toEqual([]);
     instance.proxy.clear();
-    expect(await runJob({ verb: 'copy', request: { cluster: 'main' } }, instance.context())).toMatchObject([
+    expect(await runJob({ kind: 'copy', request: { cluster: 'main' } }, instance.context())).toMatchObject([
       { from: 'disk', to: 's3', outcome: 'copied' },
     ]);
     expect(states(await instance.catalog())).toEqual([[result.id, 'complete']]);

@@ -17,7 +17,7 @@ import { readManifest } from '../../support/restore/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-type VerifyRequest = Extract<JobRequest, { verb: 'verify' }>['request'];
+type VerifyRequest = Extract<JobRequest, { kind: 'verify' }>['request'];
 
 let directory: string;
 beforeEach(() => {
@@ -27,7 +27,7 @@ beforeEach(() => {
 
 async function verify(instance: Product, request: Partial<VerifyRequest> = {}): Promise<readonly VerifyLine[]> {
   return (await runJob(
-    { verb: 'verify', request: { cluster: 'main', which: 'all', level: 'proved', ...request } },
+    { kind: 'verify', request: { cluster: 'main', which: 'all', level: 'proved', ...request } },
     instance.context(),
   )) as VerifyLine[];
 }

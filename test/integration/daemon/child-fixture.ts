@@ -8,7 +8,7 @@ import { serveJob } from '../../../src/daemon/jobs/serve-job.ts';
 import { WardenError } from '../../../src/errors.ts';
 
 serveJob(async (job, context) => {
-  if (job.verb === 'host') return runJob(job, context);
+  if (job.kind === 'host') return runJob(job, context);
   switch (job.request.cluster) {
     case 'works':
       context.progress({ step: 'stream', bytes: 1 });

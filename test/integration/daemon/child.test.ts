@@ -17,7 +17,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const FIXTURE = fileURLToPath(new URL('./child-fixture.ts', import.meta.url));
 
-const job = (cluster: string): JobRequest => ({ verb: 'sweep', request: { cluster } });
+const job = (cluster: string): JobRequest => ({ kind: 'sweep', request: { cluster } });
 
 async function run(cluster: string, part: Partial<ChildOptions> = {}) {
   const { logger, lines } = recordingLogger();
@@ -85,8 +85,8 @@ describe('a job in a child process', () => {
 
   test('is notified when other jobs wait for it, before or while it runs, and finishes without being aborted', async () => {
     expect((await run('hurries', { yieldSignal: AbortSignal.abort() })).value).toEqual({ aborted: false });
-    const hurry = new AbortController();
-    expect((await run('hurries', { yieldSignal: hurry.signal, progress: () => hurry.abort() })).value).toEqual({ aborted: false });
+    const yielding = new AbortController();
+    expect((await run('hurries', { yieldSignal: yielding.signal, progress: () => yielding.abort() })).value).toEqual({ aborted: false });
   });
 
   test('fails after a crash with an error that names the signal, the exit code or the exception', async () => {
@@ -156,7 +156,7 @@ describe('a job in a child process', () => {
     const shared = new SharedProcess(
       ({ hostedJobs, signal }) =>
         runInChild({
-          job: { verb: 'host', request: { cluster: NO_CLUSTER } },
+          job: { kind: 'host', request: { cluster: NO_CLUSTER } },
           configuration: '{"clusters":{}}',
           logger,
           progress: () => undefined,
@@ -211,7 +211,9 @@ describe('a job in a child process', () => {
   ])('refuses to start for a daemon of %s, which was not restarted after an upgrade', async (_, other) => {
     const child = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     const response = once(child, 'message');
-    child.send({ type: 'start', version: other, job: job('works'), configuration: '{}', environment: {} });
+    // Release 1.0.0 named the kind `verb`.
+    const olderJob = { verb: 'sweep', request: { cluster: 'works' } };
+    child.send({ type: 'start', version: other, job: olderJob, configuration: '{}', environment: {} });
     expect((await response)[0]).toMatchObject({
       type: 'error',
       code: 'failed',

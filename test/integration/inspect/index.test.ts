@@ -204,7 +204,7 @@ describe('the key index', () => {
     const subject = subjectIn('later');
     const { id } = await subject.backup({ index: 'later' });
     expect(existsSync(join(subject.disk, 'main', `${id}.index.zst`))).toBe(false);
-    const lines = await runJob({ verb: 'index', request: { cluster: 'main' } }, subject.context());
+    const lines = await runJob({ kind: 'index', request: { cluster: 'main' } }, subject.context());
     expect(lines).toMatchObject([
       { id, store: 'disk', outcome: 'built' },
       { id, store: 's3', outcome: 'built' },
@@ -218,7 +218,7 @@ describe('the key index', () => {
       ['late', 1000, false],
     ] as const) {
       const subject = subjectIn(name);
-      const { id, warnings } = await subject.backup({ leaveBy: new Date(Date.now() + timeLeftMs).toISOString() });
+      const { id, warnings } = await subject.backup({ deadline: new Date(Date.now() + timeLeftMs).toISOString() });
       expect(warnings.filter(({ code }) => code === 'no-index')).toEqual([]);
       expect(existsSync(join(subject.disk, 'main', `${id}.index.zst`))).toBe(isBuilt);
     }
@@ -235,7 +235,7 @@ describe('the key index', () => {
     const file = join(subject.disk, 'main', `${id}.index.zst`);
     const collected = readFileSync(file);
     for (const store of await storesOf(subject)) await store.delete(`main/${id}.index.zst`, { signal });
-    await runJob({ verb: 'index', request: { cluster: 'main' } }, subject.context());
+    await runJob({ kind: 'index', request: { cluster: 'main' } }, subject.context());
     expect(readFileSync(file).equals(collected)).toBe(true);
   });
 
