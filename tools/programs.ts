@@ -65,6 +65,8 @@ export type OtherCommand =
   | 'prometheus-crds'
   | 'debian-root'
   | 'aws'
+  | 'zsh'
+  | 'fish'
   | 'qemu-aarch64-static';
 
 /** Maps a command to the entry in the setup table that provides it, where the names differ. */

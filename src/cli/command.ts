@@ -5,12 +5,21 @@ import type { Flags, ParsedFlags } from './options.ts';
 import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
 
+export interface CommandEntry {
+  readonly name: string;
+  /** Positional arguments in commander's notation: `<id> [key]`. */
+  readonly arguments?: string;
+  readonly summary: string;
+  readonly hidden?: true;
+  readonly load: () => Promise<{ readonly definition: CommandDefinition }>;
+}
+
 /**
  * The help, flags and implementation of a command. Its module must load quickly, because `--help` loads it too, so
  * `run` imports the implementation lazily.
  */
 export interface CommandDefinition<Own extends Flags = Flags> {
-  /** Paragraphs, separated by line breaks. */
+  /** Paragraphs, separated by line breaks. The help shows the first one above the examples. */
   readonly description: string;
   /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
   readonly exitCodes?: Readonly<Record<number, string>>;
@@ -18,8 +27,10 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   /** The allowed values of the first argument. */
   readonly choices?: readonly string[];
   readonly options?: Own;
-  /** The configuration flags that the help shows. All other configuration flags work too. */
-  readonly shows?: readonly string[];
+  /** The configuration flags that the help shows, besides those that `uses` and `connects` imply. `to` replaces --from. */
+  readonly shows?: readonly string[] | 'all';
+  /** The help of configuration flags that mean something special here. */
+  readonly describes?: Readonly<Record<string, string>>;
   /** The configuration sections whose files and secrets must exist. Default: all. */
   readonly uses?: readonly Use[];
   /** Whether this invocation connects to the default cluster. Default: if the command uses `etcd`. */
@@ -31,12 +42,10 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly changes?: true;
   run(invocation: Invocation<Own>): Promise<CommandResult>;
-  /** With any of these flags, the configuration is not loaded, so an invalid one does not matter. */
-  readonly needsNoConfigWith?: readonly string[];
+  /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
+  ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The command gets an empty configuration, and reads the flags and the environment itself. */
   readonly loadsOwnConfig?: true;
-  /** Handlers for first arguments that work even if the configuration is invalid. */
-  readonly withoutConfig?: Readonly<Record<string, () => Promise<CommandResult>>>;
 }
 
 /** Infers the type of `options` in `run` and `connects` from the command's flags. */
@@ -56,6 +65,7 @@ interface InvocationWith<Options> {
   readonly context: JobContext;
   readonly output: Output;
   readonly json: boolean;
+  readonly commands?: readonly CommandEntry[];
   /** Whether the command runs in a Kubernetes pod. */
   readonly inPod?: boolean;
   /** Prompts for confirmation. Undefined without a terminal. */

@@ -1,14 +1,17 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { Command, Option } from 'commander';
+import type { Command } from 'commander';
 import { describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { docsMarkdown } from '../config/options/docs.ts';
+import { OPTIONS } from '../config/options/table.ts';
 import { loadConfig } from '../config/load/load.ts';
 import { realFiles, type FileAccess } from '../config/load/file-access.ts';
 import { ERRORS } from '../errors.ts';
-import { buildProgram, EXIT_CODES } from './program.ts';
-import { COMMANDS } from './commands.ts';
+import { commandFlags } from './help/flags.ts';
+import { EXIT_CODES } from './help/text.ts';
+import { buildProgram } from './program.ts';
+import { COMMAND_GROUPS, COMMANDS } from './commands.ts';
 
 const DOCUMENT = new URL('../../docs/cli.md', import.meta.url);
 const ROOT = new URL('../../', import.meta.url);
@@ -21,6 +24,8 @@ const everything = await program(
   definitions.map(({ name }) => name),
 );
 
+const flagsByCommand = new Map(definitions.map((definition) => [definition.name, commandFlags(definition)]));
+
 function documented(): string {
   return [
     '# Command line',
@@ -29,13 +34,15 @@ function documented(): string {
     '',
     '    etcd-warden COMMAND [ARGUMENT] [OPTIONS]',
     '',
-    'Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
+    '`etcd-warden COMMAND --help` shows the examples and flags of a command. Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
     '',
     '* Results go to standard output; progress, warnings and errors to standard error. `--json` prints exactly one document, also after a failure ([json.md](json.md)).',
     '* Ctrl-C or SIGTERM stops a command gracefully, with exit code 130. A second signal terminates it immediately.',
-    '* In a terminal, tables omit columns that do not fit, and name the omitted columns. `NO_COLOR` turns colors off.',
+    '* In a terminal, tables omit columns that do not fit, and name the omitted columns. Verdicts and errors are colored, unless `NO_COLOR` is set.',
     '',
-    ...table('option', optionsOf('list')),
+    ...table('option', common),
+    'A command that uses stores shows --from or --to in its help. Except in `copy`, they mean the same.',
+    '',
     'ID selects a backup:',
     '',
     '| ID | backup |',
@@ -45,23 +52,26 @@ function documented(): string {
     '| `2026-11-22`, `2026-11-22T10:00` | the newest backup at or before this time, in UTC |',
     '| `./snapshot.db` | for read-only commands: an etcdctl snapshot, also with `.zst` or `.age`, or a copy of `member/snap/db` |',
     '',
-    '| command | |',
-    '|---|---|',
-    ...COMMANDS.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
-    '',
+    ...Object.entries(COMMAND_GROUPS).flatMap(([heading, commands]) => [
+      `| ${heading.replace(':', '')} | |`,
+      '|---|---|',
+      ...commands.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
+      '',
+    ]),
     'These exit codes apply to all commands. Codes with a special meaning are listed under each command; [errors.md](errors.md) lists all error codes.',
     '',
     ...exitCodes(EXIT_CODES),
-    ...definitions.flatMap(({ name, arguments: argument, description, examples, exitCodes: own }) => [
+    ...definitions.flatMap(({ name, arguments: argument, description, examples, exitCodes: own, shows }) => [
       `## ${name}`,
       '',
       `    etcd-warden ${[name, argument].filter(Boolean).join(' ')}`,
       '',
       ...description.split('\n').flatMap((paragraph) => [paragraph, '']),
-      ...examples.flatMap(([line, comment]) => [`    ${line}`, `    # ${comment}`, '']),
+      ...examples.flatMap(([line, comment]) => [`    # ${comment}`, `    ${line}`, '']),
       ...table(
         'option',
-        optionsOf(name).filter(({ attributeName }) => !COMMON.has(attributeName)),
+        // configuration.md lists all configuration flags.
+        optionsOf(name).filter((flag) => !isCommon(flag) && (shows !== 'all' || flag.heading === 'Flags:')),
       ),
       ...(own === undefined ? [] : exitCodes(own)),
     ]),
@@ -73,17 +83,23 @@ function documented(): string {
 interface Shown {
   readonly flags: string;
   readonly description: string;
-  readonly attributeName: string;
+  readonly heading: string;
 }
 
-/** The options that every command accepts. */
-const COMMON: ReadonlySet<string> = new Set(['json', 'quiet', 'config', 'cluster', 'to', 'from']);
-
 function optionsOf(commandName: string): Shown[] {
-  const command = everything.commands.find((candidate) => candidate.name() === commandName)!;
-  return command.options
-    .filter((option: Option) => !option.hidden)
-    .map((option) => ({ flags: option.flags, description: option.description, attributeName: option.attributeName() }));
+  return flagsByCommand
+    .get(commandName)!
+    .flatMap(({ option, describe, heading }) => (heading === undefined ? [] : { flags: option.flags, description: describe(), heading }));
+}
+
+/** The options that the page lists once. */
+const common = optionsOf('config').filter(({ flags }) =>
+  /--(?:json|quiet|config|cluster|to|from|include-deleted|s3-endpoint|s3-region|azure-account)(?: |$)/.test(flags),
+);
+
+/** Only some commands show --include-deleted. */
+function isCommon({ flags, description }: Shown): boolean {
+  return flags !== '--include-deleted' && common.some((each) => each.flags === flags && each.description === description);
 }
 
 function table(title: string, options: readonly Shown[]): string[] {
@@ -95,9 +111,9 @@ function exitCodes(codes: Readonly<Record<number, string>>): string[] {
   return ['| exit code | |', '|---|---|', ...Object.entries(codes).map(([code, meaning]) => `| ${code} | ${meaning} |`), ''];
 }
 
-/** Splits a command line as a shell does: handles quotes, and drops a trailing comment or piped command. */
+/** Splits a command line as a shell does: handles quotes, and drops a trailing comment, pipe or redirection. */
 function splitArgs(line: string): string[] {
-  return [...line.replace(/\s+[#|].*$/, '').matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
+  return [...line.replace(/\s+[#|>].*$/, '').matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
     ([, single, double, plain]) => single ?? double ?? plain ?? '',
   );
 }
@@ -138,8 +154,35 @@ describe('the commands', () => {
       expect([line, await parses(splitArgs(line).slice(1))]).toEqual([line, true]);
   });
 
+  test('accept only flags that some help shows', () => {
+    const shown = new Set(definitions.flatMap(({ name }) => optionsOf(name).map(({ flags }) => flags)));
+    const accepted = everything.commands.flatMap(({ options }) => options.map(({ flags }) => flags));
+    expect(accepted.filter((flags) => !shown.has(flags))).toEqual([]);
+  });
+
+  test('name no configuration key that has a flag', () => {
+    const keys = Object.values(OPTIONS).flatMap((all) => all.flatMap(({ path, flag }) => (flag && /[.A-Z]/.test(path) ? path : [])));
+    const texts = definitions.flatMap(({ name, description, examples, exitCodes = {} }) => [
+      description,
+      ...examples.flat(),
+      ...Object.values(exitCodes),
+      ...optionsOf(name).map((flag) => flag.description),
+    ]);
+    expect(texts.filter((text) => text.match(/\w+(?:\.\w+)*/g)!.some((word) => keys.includes(word)))).toEqual([]);
+  });
+
+  test('that use stores show how to reach S3, and --to only if they write backups', () => {
+    const showing = (flag: string): string[] =>
+      definitions.flatMap(({ name }) => (optionsOf(name).some(({ flags }) => flags.startsWith(`${flag} `)) ? name : []));
+    expect(showing('--to').toSorted()).toEqual(['backup', 'config', 'copy', 'import', 'init', 'run']);
+    const withStores = definitions.flatMap(({ name, uses = [] }) => (uses.includes('stores') ? name : []));
+    for (const flag of ['--s3-endpoint', '--s3-region']) expect(showing(flag)).toEqual(expect.arrayContaining(withStores));
+    expect(withStores.filter((name) => !showing('--from').includes(name))).toEqual(['backup', 'import']);
+  });
+
   test('show only configuration flags that exist', () => {
     for (const { name, shows = [] } of definitions) {
+      if (shows === 'all') continue;
       const flags = optionsOf(name).map((option) => option.flags);
       expect(
         shows.filter((flag) => !flags.some((one) => one.startsWith(`--${flag} `) || one === `--${flag}` || one === `--no-${flag}`)),
@@ -150,7 +193,7 @@ describe('the commands', () => {
   test('that accept flags together with a configuration file are named in the configuration reference', () => {
     const accepting = definitions.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
     const [, names = ''] = /Only (.*) accept `--no-coordinate`/.exec(docsMarkdown()) ?? [];
-    expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name)).toEqual(accepting);
+    expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!).toSorted()).toEqual(accepting.toSorted());
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
   });
 

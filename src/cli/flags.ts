@@ -2,8 +2,10 @@
 
 /** These flags connect and authenticate to etcd. */
 export const ETCD_FLAGS = ['endpoints', 'cacert', 'cert', 'key', 'user', 'password-file'];
-export const MAINTENANCE_FLAGS = [...ETCD_FLAGS, 'coordinate', 'metrics-url', 'quota'];
 export const RETENTION_FLAGS = ['keep-last', 'keep-hourly', 'keep-daily', 'keep-weekly', 'keep-monthly', 'keep-yearly', 'keep-within'];
+
+/** The help of --cluster in the commands that write backups. */
+export const NAMES_CLUSTER = { cluster: 'a cluster of the configuration file; without a file, the name to give it (default: default)' };
 
 /** These short forms work in every command that has the flag. */
 export const SHORT_FLAGS: ReadonlyMap<string, string> = new Map([
@@ -29,7 +31,7 @@ export const FROM_WAL_DIR = [
 ] as const;
 export const WAL_REPLAY_ETCD = [
   '--etcd <path>',
-  'with a data directory: etcd binary of the same release, used to replay the WAL (default: drill.etcd, else etcd on the PATH, else that of a unit or static pod); `auto` searches there too, but fails without one',
+  'with a data directory: etcd binary of the same release, used to replay the WAL (default: --drill-etcd, else etcd on the PATH, else that of a unit or static pod); `auto` searches there too, but fails without one',
 ] as const;
 export const ONTO_BACKUP = [
   '--onto <id>',
@@ -44,11 +46,3 @@ export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this I
 export const ACCEPT_CLUSTER = ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'] as const;
 export const REASON = ['--reason <text>', 'the reason, which the stores record'] as const;
 export const CLUSTER_ID = ['--cluster-id <id>', 'after a recovery: the cluster to keep, even if it is superseded'] as const;
-export const SHOW_SECRETS = ['--show-secrets', 'do not mask secrets'] as const;
-
-/** These flags select Kubernetes objects as kubectl does. */
-export const NAMESPACES = [
-  ['-n, --namespace <name>', 'select Kubernetes objects in this namespace (default: default)'],
-  ['-A, --all-namespaces', 'select Kubernetes objects in all namespaces'],
-  ['--etcd-prefix <prefix>', 'if several API servers share this etcd: select the objects of the one with this prefix'],
-] as const;

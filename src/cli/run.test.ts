@@ -227,11 +227,22 @@ describe('help', () => {
   test('is wrapped at 40 columns, except for the examples', async () => {
     for (const args of [['--help'], ...COMMANDS.map(({ name }) => [name, '--help'])]) {
       const { printed } = await call(args, {}, 40);
-      const described = printed.join('\n').split('\nExamples')[0]!;
-      const wide = described.split('\n').filter((line) => line.length > 40);
-      // Flag names are never wrapped.
-      expect(wide.filter((line) => !/^ {2}-|^Usage|^All options/.test(line) && / /.test(line.trim()))).toEqual([]);
+      const lines = printed.join('\n').split('\n');
+      // Command lines and flags are never wrapped.
+      expect(lines.filter((line) => line.length > 40 && !/^ {2}(?:etcd-warden |--\S+ \S+$)/.test(line))).toEqual([]);
     }
+  });
+
+  test('starts with init, doctor and recover, and has no line that a terminal of 80 columns wraps', async () => {
+    const lines = (await call(['--help'], {}, 100)).printed.join('\n').split('\n');
+    for (const name of ['init', 'doctor', 'recover']) expect(lines.slice(0, 12)).toContainEqual(expect.stringMatching(`^  ${name} `));
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  });
+
+  test('of a command has the examples, then its own flags, then the shared ones', async () => {
+    const headings = (await call(['restore', '--help'])).printed.join('\n').match(/^[A-Z][\w ]+:$/gm);
+    expect(headings?.slice(0, 2)).toEqual(['Examples:', 'What to do:']);
+    expect(headings?.slice(-4)).toEqual(['Connection to etcd:', 'General:', 'Exit codes:', 'More:']);
   });
 
   test('--version prints only the version', async () => {

@@ -125,8 +125,6 @@ async function runCommand(
 ): Promise<number> {
   const { output, env } = environment;
   const json = options['json'] === true;
-  const withoutConfig = definition.withoutConfig?.[args[0] ?? ''];
-  if (withoutConfig !== undefined) return print(await withoutConfig(), output, json);
   const isDaemon = definition.name === 'run';
   const [{ loadConfig }, { realFiles }, { DEFAULT_FILE }] = await Promise.all([
     import('../config/load/load.ts'),
@@ -135,8 +133,7 @@ async function runCommand(
   ]);
   let loaded: LoadedConfig;
   let local: LocalEtcd = {};
-  const skipsConfig =
-    definition.loadsOwnConfig === true || definition.needsNoConfigWith?.some((flag) => options[flag] !== undefined) === true;
+  const skipsConfig = definition.loadsOwnConfig === true || definition.ignoresConfig?.(args, options) === true;
   try {
     const input = {
       ...(skipsConfig ? { files: { ...realFiles, stat: () => undefined } } : {}),
@@ -211,6 +208,7 @@ async function runCommand(
         err: (text) => progress.note(completeCommands(text)),
       },
       json,
+      commands: COMMANDS,
       inPod: (env['KUBERNETES_SERVICE_HOST'] ?? '') !== '',
       prompt:
         prompt &&
@@ -261,7 +259,7 @@ async function loadLogger(isDaemon: boolean, { config, origins }: LoadedConfig):
 
 function print({ exitCode = 0, json: document, text }: CommandResult, output: Output, json: boolean, edit?: Edit): number {
   if (json && document !== undefined) output.out(jsonText(document));
-  if (!json && text !== undefined) output.out(render(text, output.width, edit).trimEnd());
+  if (!json && text !== undefined) output.out(render(text, output.width, edit, output.paint).trimEnd());
   return exitCode;
 }
 

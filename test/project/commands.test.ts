@@ -13,6 +13,7 @@ const UNQUOTED =
 const HARMLESS = [
   /\[etcd-warden \$\{resolved/,
   /process\.title = /,
+  /Usage: etcd-warden |complete -c etcd-warden /,
   /etcd-warden \$\{(?:version|observed|duration)/,
   /etcd-warden compacted up to/,
   /a newer etcd-warden wrote/,

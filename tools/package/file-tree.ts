@@ -2,9 +2,9 @@
 import { chmodSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { COMMANDS } from '../../src/cli/commands.ts';
+import { COMPLETIONS, describeCommands } from '../../src/cli/help/completion.ts';
 import { ROOT } from './bundle.ts';
-import { describeCommands } from './commands.ts';
-import { bashCompletion, fishCompletion, zshCompletion } from './completions.ts';
 import { manPage } from './man.ts';
 
 /** All files get this timestamp, as in npm packages, so that builds are reproducible. */
@@ -26,7 +26,7 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
     mkdirSync(dirname(join(prefix, path)), { recursive: true });
     writeFileSync(join(prefix, path), content);
   };
-  const commands = await describeCommands();
+  const commands = await describeCommands(COMMANDS);
   copy(executable, BINARY);
   copy(join(ROOT, 'systemd'), 'lib/systemd/system');
   // `postinst` copies the example to /etc. As a dpkg conffile, a changed example would block a non-interactive upgrade.
@@ -37,9 +37,9 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
   write('share/doc/etcd-warden/copyright', licences);
   write('share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
-  write('share/bash-completion/completions/etcd-warden', bashCompletion(commands));
-  write(`share/zsh/${zshDirectory}/_etcd-warden`, zshCompletion(commands));
-  write('share/fish/vendor_completions.d/etcd-warden.fish', fishCompletion(commands));
+  write('share/bash-completion/completions/etcd-warden', `${COMPLETIONS.bash(commands)}\n`);
+  write(`share/zsh/${zshDirectory}/_etcd-warden`, `${COMPLETIONS.zsh(commands)}\n`);
+  write('share/fish/vendor_completions.d/etcd-warden.fish', `${COMPLETIONS.fish(commands)}\n`);
   // The modes must not depend on the umask or the checkout.
   for (const path of ['.', ...listTree(prefix)])
     chmodSync(join(prefix, path), path === BINARY || statSync(join(prefix, path)).isDirectory() ? 0o755 : 0o644);

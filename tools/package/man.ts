@@ -1,12 +1,14 @@
 /** Writes the man page. */
-import { EXIT_CODES } from '../../src/cli/program.ts';
+import type { CommandDescription } from '../../src/cli/help/completion.ts';
+import type { CommandFlag } from '../../src/cli/help/flags.ts';
+import { EXIT_CODES } from '../../src/cli/help/text.ts';
 import { version } from '../../src/version.ts';
-import type { CommandDescription, Flag } from './commands.ts';
 
 export function manPage(commands: readonly CommandDescription[]): string {
-  const globalFlags = commands[0]!.flags.filter(({ name }) => commands.every(({ flags }) => flags.some((flag) => flag.name === name)));
-  const commandFlags = ({ flags }: CommandDescription): readonly Flag[] =>
-    flags.filter(({ name }) => globalFlags.every((flag) => flag.name !== name));
+  const textOf = ({ option, describe }: CommandFlag): string => `${option.flags} ${describe()}`;
+  const globalFlags = commands.find(({ name }) => name === 'completion')!.flags;
+  const commandFlags = ({ flags }: CommandDescription): readonly CommandFlag[] =>
+    flags.filter((flag) => !globalFlags.map(textOf).includes(textOf(flag)));
   return [
     `.TH ETCD\\-WARDEN 1 "" "etcd\\-warden ${version}"`,
     '.SH NAME',
@@ -17,14 +19,14 @@ export function manPage(commands: readonly CommandDescription[]): string {
     '.RI [ ARGUMENT ]',
     '.RI [ OPTIONS ]',
     '.SH OPTIONS',
-    'Every command accepts these options. Every configuration option is also a flag: see etcd\\-warden config docs',
+    'Every command accepts these options. The section on config lists all configuration flags.',
     ...globalFlags.flatMap(flagLines),
     '.SH COMMANDS',
     ...commands.flatMap((command) => [
-      `.SS ${roff(command.usage)}`,
+      `.SS ${roff(`${command.name} ${command.arguments ?? ''}`.trim())}`,
       ...command.description.split('\n').flatMap((paragraph) => ['.PP', roff(paragraph)]),
       ...commandFlags(command).flatMap(flagLines),
-      ...Object.entries(command.exitCodes).flatMap(([code, meaning]) => ['.TP', `exit code ${code}`, roff(meaning)]),
+      ...Object.entries(command.exitCodes ?? {}).flatMap(([code, meaning]) => ['.TP', `exit code ${code}`, roff(meaning)]),
       ...command.examples.flatMap(([line, comment]) => ['.PP', roff(`${comment}:`), '.RS 4', '.nf', roff(line), '.fi', '.RE']),
     ]),
     '.SH EXIT STATUS',
@@ -37,8 +39,8 @@ export function manPage(commands: readonly CommandDescription[]): string {
   ].join('\n');
 }
 
-function flagLines({ name, value, description }: Flag): string[] {
-  return ['.TP', `\\fB${roff(name)}\\fR${value === undefined ? '' : ` \\fI${roff(value)}\\fR`}`, roff(description)];
+function flagLines({ option, describe }: CommandFlag): string[] {
+  return ['.TP', `\\fB${roff(option.flags)}\\fR`, roff(describe())];
 }
 
 function tagged(tag: string, text: string): string[] {

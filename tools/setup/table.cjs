@@ -155,6 +155,9 @@ const PROGRAMS = {
     },
     install: 'apt and dpkg-deb, with a Debian mirror in the sources of apt',
   },
+  // The completions are tested in these shells.
+  zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
+  fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },
   aws: { commands: ['aws'], install: 'awscli' },
   // `npm run package` needs QEMU, and the libraries that arm64 binaries load.
   'qemu-aarch64-static': {
@@ -179,6 +182,8 @@ const TESTED = [
   'strace',
   'openssh',
   'ip',
+  'zsh',
+  'fish',
   'systemd-analyze',
   'prometheus',
   'chromium',

@@ -5,7 +5,7 @@ import type { CheckReport, DoctorRun, Finding, Verdict } from '../../doctor/type
 import { stepJson } from '../../step.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { nextText, stepsText } from '../output/steps.ts';
-import { indented, type Text } from '../output/text.ts';
+import { type Color, colored, indented, type Text } from '../output/text.ts';
 
 /** The fields are documented in docs/json.md. */
 export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: DoctorRun): object {
@@ -26,6 +26,7 @@ export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: Docto
 }
 
 const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
+const COLORS: Readonly<Record<Verdict, Color>> = { bad: 'red', warn: 'yellow', unknown: 'yellow', ok: 'green' };
 
 /** The next steps come last, where they stay visible in a terminal. Other steps are shown with their finding. */
 export function doctorRunText({ checks, steps = [] }: DoctorRun): Text {
@@ -51,7 +52,10 @@ function checkText(group: readonly CheckReport[], shown: ReadonlySet<string>): T
     ...(steps.length === 0 ? [] : ['steps:', stepsText(steps)]),
   ];
   const names = group.map(({ check }) => check).join(', ');
-  return [`${verdict.padEnd(7)} ${names}: ${measured}`, details.length > 0 && [indented(details, 2), '']];
+  return [
+    colored(COLORS[verdict], `${verdict.padEnd(7)} ${names}: ${measured}`, verdict),
+    details.length > 0 && [indented(details, 2), ''],
+  ];
 }
 
 /** @param headline a cause does not repeat it */
@@ -59,7 +63,7 @@ export function findingText({ code, subject, measured, evidence = [], remedy, st
   const { verdict, title, why, act } = FINDINGS[code];
   const isRepeated = role === 'cause' && measured === headline;
   return [
-    `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`,
+    colored(COLORS[verdict], `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`),
     indented(
       [!isRepeated && measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)],
       2,

@@ -1,6 +1,6 @@
 /** Writes to standard output and standard error. */
 import { styleText } from 'node:util';
-import { printable } from './text.ts';
+import { type Paint, printable } from './text.ts';
 
 /** Tests substitute their own implementation. */
 export interface Output {
@@ -24,7 +24,9 @@ export interface Output {
   /** True if standard error is a terminal whose last line can be replaced. */
   readonly live: boolean;
   /** Colors text for standard error. */
-  style(name: 'red' | 'yellow', text: string): string;
+  readonly style: Paint;
+  /** Colors text for standard output. */
+  readonly paint?: Paint;
 }
 
 /** The fallback for terminals that do not report their width, such as a serial console or `docker run -t`. */
@@ -41,7 +43,10 @@ export function terminalOutput(
     return stream.isTTY ? stream.columns || DEFAULT_WIDTH : Infinity;
   };
   const live = stderr.isTTY && env['TERM'] !== 'dumb';
-  const color = live && !env['NO_COLOR'];
+  const paintFor = ({ isTTY }: NodeJS.WriteStream): Paint => {
+    const hasColor = isTTY && env['TERM'] !== 'dumb' && !env['NO_COLOR'];
+    return (color, text) => (hasColor ? styleText(color, text, { validateStream: false }) : text);
+  };
   return {
     out: (text) => void stdout.write(`${text}\n`),
     // A failed write also emits an error event, which exitQuietlyOnClosedPipe handles.
@@ -52,7 +57,8 @@ export function terminalOutput(
     width: widthOf(stdout),
     errWidth: widthOf(stderr),
     live,
-    style: (name, text) => (color ? styleText(name, text, { validateStream: false }) : text),
+    style: paintFor(stderr),
+    paint: paintFor(stdout),
   };
 }
 

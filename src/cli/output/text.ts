@@ -5,19 +5,22 @@ import { stripVTControlCharacters } from 'node:util';
  * A string is a paragraph, and an empty string an empty line. A function makes its own line breaks.
  * `undefined` and `false` print nothing.
  */
-export type Text = string | undefined | false | ((width: number, edit: Edit) => string) | readonly Text[];
+export type Text = string | undefined | false | ((width: number, edit: Edit, paint: Paint) => string) | readonly Text[];
 
 /** Transforms a paragraph before it is wrapped. */
 export type Edit = (paragraph: string) => string;
 
-export function render(text: Text, width: number, edit: Edit = (paragraph) => paragraph): string {
-  return piecesOf(text, width, edit).join('\n');
+export type Color = 'red' | 'yellow' | 'green';
+export type Paint = (color: Color, text: string) => string;
+
+export function render(text: Text, width: number, edit: Edit = (paragraph) => paragraph, paint: Paint = (_, plain) => plain): string {
+  return piecesOf(text, width, edit, paint).join('\n');
 }
 
-function piecesOf(text: Text, width: number, edit: Edit): string[] {
+function piecesOf(text: Text, width: number, edit: Edit, paint: Paint): string[] {
   if (text === undefined || text === false) return [];
   if (typeof text === 'string') return [wrap(printable(edit(text)), width).join('\n')];
-  return typeof text === 'function' ? [text(width, edit)] : text.flatMap((part) => piecesOf(part, width, edit));
+  return typeof text === 'function' ? [text(width, edit, paint)] : text.flatMap((part) => piecesOf(part, width, edit, paint));
 }
 
 /** Marks text such as commands and documents that is never wrapped, so that it can be copied. */
@@ -25,8 +28,13 @@ export function verbatim(text: string): Text {
   return () => text.split('\n').map(printable).join('\n');
 }
 
+/** Colors the verdict in a paragraph, unless a line break splits it. The default is the label, up to the first colon. */
+export function colored(color: Color, paragraph: string, verdict = paragraph.split(':')[0]!): Text {
+  return (width, edit, paint) => render(paragraph, width, edit).replace(verdict, (found) => paint(color, found));
+}
+
 export function indented(text: Text, spaces: number): Text {
-  return (width, edit) => render(text, width - spaces, edit).replaceAll(/^(?=.)/gm, ' '.repeat(spaces));
+  return (width, edit, paint) => render(text, width - spaces, edit, paint).replaceAll(/^(?=.)/gm, ' '.repeat(spaces));
 }
 
 /** Formats names and values in two columns. Undefined values are omitted. */
@@ -42,7 +50,8 @@ export function fields(rows: readonly (readonly [name: string, value: Text])[]):
 
 /** Formats each sentence as a line such as `warning: the clock was wrong`. */
 export function labelled(label: 'note' | 'warning' | 'cause', sentences: readonly string[]): Text {
-  return sentences.map((sentence) => `${label}: ${sentence}`);
+  const lines = sentences.map((sentence) => `${label}: ${sentence}`);
+  return label === 'note' ? lines : lines.map((line) => colored(label === 'cause' ? 'red' : 'yellow', line));
 }
 
 /** Returns `1 key` or `3 keys`. */

@@ -1,5 +1,6 @@
 import type { Invocation } from '../command.ts';
 import { YES, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+import { DATABASE_FLAGS } from '../restore/flags.ts';
 
 export const RECOVER_FLAGS = [
   'What to do:',
@@ -16,7 +17,7 @@ export const RECOVER_FLAGS = [
   ['--timeout <duration>', 'how long to wait for other hosts (default: 30m)'],
   'Which data:',
   ['--latest', 'go back to the newest verified backup, even if a member has newer data'],
-  ['--at <time>', 'go back to this point in time, as in `restore`'],
+  ['--at <time>', 'go back to this point in time; between backups, this needs the change log'],
   ['--revision <revision>', 'go back to this revision'],
   FROM_STORE,
   ['--from-data-dir <path>', "use a member's data directory: this host's, or a copy from another"],
@@ -45,13 +46,7 @@ export const RECOVER_FLAGS = [
   ['--credentials <secret>', 'with --manifest: name of the Secret that holds the store credentials'],
   'New database:',
   ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision, for Kubernetes)'],
-  ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
-  ['--no-bump', 'do not bump revisions'],
-  ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
-  ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
-  ['--defragmented', 'write the database without free pages'],
   ['--etcd-version <version>', 'etcd release that will use the data (default: that of the running member, else of the data)'],
-  ['--builder <builder>', 'tool that writes the data: auto, native or etcdutl (default: auto)'],
-  ['--etcdutl <path>', 'path of etcdutl, or of etcdctl for etcd 3.4'],
+  ...DATABASE_FLAGS,
 ] as const;
 export type RecoverInvocation = Invocation<typeof RECOVER_FLAGS>;

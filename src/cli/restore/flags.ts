@@ -1,6 +1,16 @@
 import type { Invocation } from '../command.ts';
 import { FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
 
+export const DATABASE_FLAGS = [
+  ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
+  ['--no-bump', 'do not bump revisions'],
+  ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
+  ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
+  ['--defragmented', 'write the database without free pages'],
+  ['--builder <builder>', 'tool that writes the data: auto, native or etcdutl (default: auto)'],
+  ['--etcdutl <path>', 'path of etcdutl, or of etcdctl for etcd 3.4'],
+] as const;
+
 export const RESTORE_FLAGS = [
   'What to do:',
   ['--plan', 'print what to do on every host, and what the restore would undo; change nothing'],
@@ -9,23 +19,17 @@ export const RESTORE_FLAGS = [
   ['--full', 'with --preview: print all names'],
   ['--check [endpoints]', 'compare the running members with the restored data (default: the configured endpoints)'],
   ['--record <file>', 'with --check: the restore record, NAME.restore.json next to the data directory (default: found by cluster ID)'],
-  [
-    '--timeout <duration>',
-    'with --check: timeout for all members to respond (default: 60s); with --preview and --plan: timeout for the comparison (default: 60s and 20s)',
-  ],
+  ['--timeout <duration>', 'timeout for the members with --check (default: 60s), or for the comparison (60s; 20s with --plan)'],
   ['--yes', 'do not ask for confirmation before replacing a directory'],
   'Which data:',
-  ['--latest', 'use the newest verified backup'],
+  ['--latest', "use the newest verified backup; --plan may choose a member's disk that has newer data"],
   [
     '--at <time>',
     'point-in-time recovery: restore the data at this time (needs the change log); without a change log, restore the newest backup before it. A time without a zone such as +08:00 is UTC; in a terminal, the command prompts if local time would select different data',
   ],
   ['--revision <revision>', 'restore the data as of this revision, from a backup that contains it or from a backup plus the change log'],
   FROM_STORE,
-  [
-    '--from-data-dir <path>',
-    "restore from a member's data directory, on this host or copied from another. The directory is only read, and its etcd must be stopped",
-  ],
+  ['--from-data-dir <path>', 'use the data directory of a stopped member, from this host or another; it is only read'],
   FROM_WAL_DIR,
   WAL_REPLAY_ETCD,
   ONTO_BACKUP,
@@ -37,10 +41,7 @@ export const RESTORE_FLAGS = [
   ],
   ['--accept-suspect', 'use the backup even though it is suspect or has the CORRUPT alarm'],
   ACCEPT_UNSIGNED,
-  [
-    '--skip-hash-check',
-    'as in etcdutl: ignore a wrong SHA-256 at the end of a file; everything else is still checked. A copy of member/snap/db does not need this flag',
-  ],
+  ['--skip-hash-check', 'ignore only a wrong SHA-256 at the end of a file; a copy of member/snap/db does not need this'],
   'New cluster:',
   ['--member <name>', 'member to restore on this host; repeat the flag for several, or use `all`', 'repeatable'],
   ['--name <name>', 'alias of --member, as in etcdutl', 'repeatable'],
@@ -49,17 +50,11 @@ export const RESTORE_FLAGS = [
   ['--initial-advertise-peer-urls <urls>', 'peer URLs of the member, as in --initial-cluster'],
   ['--attempt <number>', 'use a new number for each attempt, so that members from earlier attempts are rejected (default: 1)'],
   'This host:',
-  [
-    '--data-dir <path>',
-    'data directory; for several members, use {member} as a placeholder for the name (default: from the configuration, else NAME.etcd)',
-  ],
+  ['--data-dir <path>', 'data directory; {member} stands for the name (default: from the configuration, else NAME.etcd)'],
   ['--wal-dir <path>', 'WAL directory, if etcd runs with --wal-dir'],
   ['--replace', 'if the directory is not empty, move it to NAME.before-restore-TIME'],
   ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory, else of its parent)'],
-  [
-    '--platform <platform>',
-    'auto, systemd, kubeadm, rke2, k3s, docker, statefulset or plain: determines the steps of the plan (default: auto)',
-  ],
+  ['--platform <platform>', 'for the steps of the plan: auto (default), systemd, kubeadm, rke2, k3s, docker, statefulset or plain'],
   'StatefulSet:',
   [
     '--manifest <file>',
@@ -67,22 +62,10 @@ export const RESTORE_FLAGS = [
     'repeatable',
   ],
   ['--image <image>', 'with --manifest: etcd-warden image for the Jobs (default: the image in the manifest)'],
-  [
-    '--credentials <secret>',
-    'with --manifest: name of the Secret that holds the store credentials, under the names listed in docs/configuration.md',
-  ],
+  ['--credentials <secret>', 'with --manifest: the Secret with the store credentials; docs/configuration.md lists its keys'],
   'New database:',
-  [
-    '--bump-revision <count>',
-    'bump revisions by this number, and mark older revisions as compacted (default: 1000000000 if the backup has Kubernetes keys)',
-  ],
-  ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
-  ['--no-bump', 'do not bump revisions'],
-  ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
-  ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
-  ['--defragmented', 'write the database without free pages'],
+  ['--bump-revision <count>', 'bump revisions by this number, and mark older ones as compacted (default: 1000000000 for Kubernetes)'],
   ['--etcd-version <version>', 'etcd release that will use the data (default: the release in the backup)'],
-  ['--builder <builder>', 'tool that writes the data: auto, native or etcdutl (default: auto)'],
-  ['--etcdutl <path>', 'path of etcdutl, or of etcdctl for etcd 3.4'],
+  ...DATABASE_FLAGS,
 ] as const;
 export type RestoreInvocation = Invocation<typeof RESTORE_FLAGS>;

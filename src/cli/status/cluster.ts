@@ -9,7 +9,7 @@ import { contentText } from '../../maintenance/planner/live-data.ts';
 import type { PastDefrag, Quota } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { type Column, table } from '../output/table.ts';
-import { count, labelled, type Text } from '../output/text.ts';
+import { colored, count, labelled, type Text } from '../output/text.ts';
 
 /** A table row, whose fields are also the JSON fields in docs/json.md. */
 export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'dbSize' | 'dbSizeInUse' | 'revision' | 'raftTerm'>> {
@@ -180,7 +180,7 @@ export function clusterText(report: ClusterReport, maintenance: MaintenanceRepor
   const errors = faultyOf(report).filter(({ error = '' }) => !notes.some((note) => note.includes(error)));
   return [
     alarmText(report, maintenance),
-    `cluster ${name} (${clusterId}): ${facts.join(', ')}`,
+    colored(quorum === null ? 'yellow' : quorum ? 'green' : 'red', `cluster ${name} (${clusterId}): ${facts.join(', ')}`, facts[0]),
     table(COLUMNS, rows),
     errors.map(({ name: member, endpoint, error }) => `${member ?? '?'} (${endpoint}): ${error}`),
     quotaText(members),
@@ -198,8 +198,8 @@ function alarmText({ alarms }: ClusterReport, maintenance: MaintenanceReport | E
       .join(', ');
   const [corrupt, noSpace] = [membersWithAlarm('CORRUPT'), membersWithAlarm('NOSPACE')];
   return [
-    corrupt !== '' && `CORRUPT: members have different data (${corrupt})`,
-    noSpace !== '' && [`NOSPACE: the quota is exceeded, so etcd rejects writes (${noSpace})`, state && contentText(state)],
+    corrupt !== '' && colored('red', `CORRUPT: members have different data (${corrupt})`),
+    noSpace !== '' && [colored('red', `NOSPACE: the quota is exceeded, so etcd rejects writes (${noSpace})`), state && contentText(state)],
   ];
 }
 

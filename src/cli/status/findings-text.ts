@@ -4,7 +4,7 @@ import type { Step } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { nullable } from '../output/json.ts';
 import { nextText } from '../output/steps.ts';
-import { labelled, type Text } from '../output/text.ts';
+import { colored, labelled, type Text } from '../output/text.ts';
 
 /** A reason for exit code 1. */
 export interface Fault {
@@ -31,7 +31,7 @@ export function findingsText(findings: readonly Finding[], faults: readonly Faul
       others.map((finding) => `${FINDINGS[finding.code].title}: ${finding.measured}`),
     ),
     nextText(steps),
-    reasons.length > 0 && `exit code 1: ${[...new Set(reasons)].join('; ')}`,
+    reasons.length > 0 && colored('red', `exit code 1: ${[...new Set(reasons)].join('; ')}`),
   ];
 }
 

@@ -7,7 +7,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summary.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
-import { count, labelled, type Text } from '../output/text.ts';
+import { colored, count, labelled, type Text } from '../output/text.ts';
 import type { Fault } from './findings-text.ts';
 import { backupsOfCluster } from '../../catalog/history/successions.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -107,27 +107,34 @@ export function protectionText(
   const { latest, proved, drills, disagreement, since, backups, partial, suspect } = protection;
   const ago = ({ time }: { readonly time: string }): string => formatAgo(nowMs - Date.parse(time));
   const late = latest !== undefined && nowMs - Date.parse(latest.time) > maxAgeMs ? `, OLDER than ${formatDurationShort(maxAgeMs)}` : '';
+  const total = `since ${since}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect`;
   return [
-    foreign !== undefined && `NOT PROTECTED: the stored backups do not belong to this cluster: ${foreign}`,
+    foreign !== undefined && colored('red', `NOT PROTECTED: the stored backups do not belong to this cluster: ${foreign}`),
     firstSinceMs !== undefined
       ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
       : latest === undefined
-        ? `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : backups === 1 ? 'the only backup is not verified' : `none of the ${backups} backups is verified`}`
+        ? colored(
+            'red',
+            `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : backups === 1 ? 'the only backup is not verified' : `none of the ${backups} backups is verified`}`,
+          )
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
             proved === undefined
               ? 'newest proved backup: none was compared with the cluster'
               : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.join(', ')}`,
             drills.map((drill) => drillText(drill, ago)),
-            disagreement && `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`,
-            `${foreign === undefined && !isLimited ? 'protected' : 'backups'} since ${since}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect`,
+            disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
+            foreign === undefined && !isLimited
+              ? colored(late === '' ? 'green' : 'yellow', `protected ${total}`, 'protected')
+              : `backups ${total}`,
           ],
     labelled('note', catalogNotes(catalog)),
   ];
 }
 
-function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): string {
-  if (failure !== undefined) return `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`;
+function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): Text {
+  if (failure !== undefined)
+    return colored('red', `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`);
   const inconclusive =
     last?.outcome === 'inconclusive' ? `the last drill (${ago(last)}) could not run: ${last.reason ?? 'no reason is recorded'}` : undefined;
   if (success === undefined)

@@ -29,7 +29,7 @@ import { catalogJson } from '../output/backups.ts';
 import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { nextRuns, nextRunsText } from '../output/next-runs.ts';
-import { labelled, type Text } from '../output/text.ts';
+import { colored, labelled, type Text } from '../output/text.ts';
 import { changeLogNotes, windowText } from '../output/recovery-window.ts';
 import { chosenCluster, resolveCluster, requireStore } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
@@ -181,7 +181,7 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
       steps: steps.map(stepJson),
     },
     text: [
-      sick.map(({ code, measured }) => `${FINDINGS[code].title.toUpperCase()}: ${measured}`),
+      sick.map(({ code, measured }) => colored('red', `${FINDINGS[code].title.toUpperCase()}: ${measured}`)),
       labelled(
         'cause',
         host.causes.map(({ measured }) => measured),

@@ -1,6 +1,6 @@
 /** The command-line flags, in the form that commander expects. */
 import { STORE_ADDRESSES } from '../formats/store-address.ts';
-import { envName, envNameOfFlag, flagName, type FormatName, type Option } from './option.ts';
+import { envName, envNameOfFlag, flagName, type FormatName, type Option, uncapitalized } from './option.ts';
 import { OPTIONS } from './table.ts';
 import { FORMATS } from '../formats/value-formats.ts';
 
@@ -13,7 +13,9 @@ export interface FlagOption {
   readonly key: string;
   /** `--schedule <cron>` or `--no-discover`. */
   readonly flags: string;
-  readonly description: string;
+  /** The first part of the option's path, such as `backup`; else `call`, `daemon`, `etcd`, `s3` or `azure`. */
+  readonly section: string;
+  readonly describe: () => string;
   /** The flag may be repeated to make a list. */
   readonly repeatable: boolean;
   readonly env: string | undefined;
@@ -25,15 +27,10 @@ const CALL_FLAGS: readonly { name: string; argument?: string; description: strin
   {
     name: 'cluster',
     argument: 'name',
-    description: 'name of a cluster in the configuration file; without a file, the name to give the cluster (default: default)',
+    description: 'the cluster, if the configuration file or the store has several',
   },
-  {
-    name: 'to',
-    argument: 'store',
-    description: `store: a configured name, ${STORE_ADDRESSES}`,
-    repeatable: true,
-  },
-  { name: 'from', argument: 'store', description: 'another name for --to; in `copy`, the store to read from', repeatable: true },
+  { name: 'from', argument: 'store', description: `the store: a configured name, ${STORE_ADDRESSES}`, repeatable: true },
+  { name: 'to', argument: 'store', description: `the store to write to: a configured name, ${STORE_ADDRESSES}`, repeatable: true },
   { name: 'include-deleted', description: 'also read deleted and overwritten backups that a store keeps as old versions' },
 ];
 
@@ -43,27 +40,29 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
       name,
       key: camelCase(name),
       flags: argument === undefined ? `--${name}` : `--${name} <${argument}>`,
-      description,
+      section: scope,
+      describe: () => description,
       repeatable: repeatable === true,
       env: argument === undefined ? undefined : envNameOfFlag(name),
     }));
   }
-  const options = scope === 'store' ? [...OPTIONS.s3, ...OPTIONS.azure] : OPTIONS[scope];
-  return options.flatMap((option) => {
-    const name = flagName(option);
-    return name === undefined
-      ? []
-      : [
-          {
-            name,
-            key: camelCase(name),
-            flags: spelling(name, option),
-            description: description(option),
-            repeatable: isList(option),
-            env: envName(option),
-          },
-        ];
-  });
+  return (scope === 'store' ? (['s3', 'azure'] as const) : [scope]).flatMap((table) =>
+    OPTIONS[table].flatMap((option) => {
+      const name = flagName(option);
+      if (name === undefined) return [];
+      const section = (scope === 'store' ? undefined : /^\w+(?=\.)/.exec(option.path)?.[0]) ?? (table === 'cluster' ? 'etcd' : table);
+      const describe = (): string => description(option, [...OPTIONS[table], ...OPTIONS.cluster, ...OPTIONS.daemon]);
+      return {
+        name,
+        key: camelCase(name),
+        flags: spelling(name, option),
+        section,
+        describe,
+        repeatable: isList(option),
+        env: envName(option),
+      };
+    }),
+  );
 }
 
 /** Converts a flag name to its key in commander's `opts()`. */
@@ -98,13 +97,16 @@ function spelling(name: string, option: Option): string {
   return option.default === true ? `--no-${name}` : `--${name}`;
 }
 
-function description(option: Option): string {
-  const doc = (option.help ?? option.doc).replaceAll('`', '');
-  const fallback =
-    option.computed?.replaceAll('`', '') ??
-    (option.default === undefined || option.format === 'boolean' || isList(option) ? undefined : String(option.default));
-  const end = fallback === undefined || fallback === '' ? '' : ` (default: ${fallback})`;
-  return `${doc.replace(/\.$/, '')}${end}`;
+/** Turns the text of the reference into that of the help: a lower-case phrase, with flags instead of the keys of `others`. */
+function description(option: Option, others: readonly Option[]): string {
+  const hasPlainDefault = option.default !== undefined && option.format !== 'boolean' && !isList(option);
+  const fallback = option.computed ?? (hasPlainDefault ? String(option.default) : '');
+  const doc = uncapitalized((option.help ?? option.doc).replace(/\.$/, ''));
+  const text = fallback === '' || doc.includes('(default: ') ? doc : `${doc} (default: ${fallback})`;
+  return text.replaceAll(/`([^`]+)`/g, (_, key: string) => {
+    const named = others.find(({ path, format }) => format !== 'secret' && (path === key || path === `${key}File`));
+    return named?.flag === undefined ? key : spelling(named.flag, named).split(' ')[0]!;
+  });
 }
 
 function isList(option: Option): boolean {

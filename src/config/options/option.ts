@@ -122,7 +122,7 @@ export function flagName(option: Option): string | undefined {
 export function withSecretFiles(options: readonly Option[]): readonly Option[] {
   return options.flatMap((option): readonly Option[] => {
     if (option.format !== 'secret') return [option];
-    const [firstSentence] = option.doc.split(/\.(?: |$)/);
+    const [firstSentence = ''] = option.doc.split(/\.(?: |$)/);
     return [
       option,
       {
@@ -130,9 +130,14 @@ export function withSecretFiles(options: readonly Option[]): readonly Option[] {
         format: 'file',
         doc: `File that contains \`${option.path}\`.`,
         // The help has no line for the secret itself.
-        help: `${firstSentence}; read from this file`,
+        help: `File with the ${uncapitalized(firstSentence)}`,
         ...(option.flag === undefined ? {} : { flag: `${option.flag}-file` }),
       },
     ];
   });
+}
+
+/** Acronyms and the one name that starts a description keep their capital. */
+export function uncapitalized(text: string): string {
+  return text.replace(/^(?!Alertmanager)[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
 }

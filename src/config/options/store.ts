@@ -85,6 +85,7 @@ export const S3_STORE_OPTIONS = [
     format: 'url',
     computed: "`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, else the profile's endpoint, else Amazon S3 in the region",
     doc: 'URL of an S3-compatible service (docs/stores.md).',
+    help: 'URL of an S3-compatible service (default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the AWS profile, else Amazon S3)',
     example: 'https://s3.example.org',
     flag: 's3-endpoint',
   },

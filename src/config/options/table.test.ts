@@ -28,9 +28,9 @@ describe('the option table', () => {
   });
 
   test('says in the help of a secret file which secret it holds', () => {
-    const help = Object.fromEntries(flagOptions('cluster').map(({ name, description }) => [name, description]));
-    expect(help['password-file']).toBe('Password of the etcd user; read from this file');
-    expect(help['identity-file']).toMatch(/^Private age key .* encrypted backups; read from this file$/);
+    const help = Object.fromEntries(flagOptions('cluster').map(({ name, describe: text }) => [name, text()]));
+    expect(help['password-file']).toBe('file with the password of the etcd user');
+    expect(help['identity-file']).toMatch(/^file with the private age key .* encrypted backups$/);
   });
 
   test.each(ALL.filter((option) => option.default !== undefined).map((option) => [option.path, option] as const))(

@@ -309,6 +309,7 @@ describe('what --json prints', () => {
     await call('config check', ['config', 'check', '--connect', ...from()], 0);
     await call('config print', ['config', 'print', ...from()], 0);
     await call('config docs', ['config', 'docs'], 0);
+    await call('completion', ['completion', 'bash'], 0);
     const receiver = await startReceiver();
     const notify = { webhookUrl: receiver.url, slackUrl: 'http://127.0.0.1:1/' };
     const notifyConfig = join(directory, 'told.yaml');

@@ -129,6 +129,25 @@ describe('a terminal', () => {
     expect((await runWarden(args)).stderr).not.toContain('\u001b');
   });
 
+  test('shows the verdicts of doctor and status in color, but not in a pipe, in JSON, with NO_COLOR or if it is dumb', async () => {
+    const target = ['--endpoints', 'http://127.0.0.1:1', '--dial-timeout', '200ms', '--from', store];
+    const line = [process.execPath, WARDEN, 'status', ...target].map(quote).join(' ');
+    const [doctor, status, ...plain] = await Promise.all([
+      inTerminal(80, ['doctor', ...target]),
+      inTerminal(80, ['status', ...target]),
+      inTerminal(80, ['status', ...target, '--json']),
+      inTerminal(80, ['status', ...target], { NO_COLOR: '1' }),
+      inTerminal(80, ['status', ...target], { TERM: 'dumb' }),
+      shell(`script -qec ${quote(`${line} | cat`)} /dev/null`, { TERM: 'xterm' }).then(({ stdout }) => stdout),
+    ]);
+    expect(doctor).toContain('\u001b[31mBAD\u001b[39m: ');
+    expect(status).toContain('\u001b[31mexit code 1\u001b[39m: ');
+    for (const text of plain) {
+      expect(text).toContain('20261109T');
+      expect(text).not.toMatch(COLOR);
+    }
+  });
+
   test('is required for any wrapping, truncation or color', async () => {
     const { stdout } = await runWarden(['list', '--from', store]);
     expect(stdout).not.toContain('\u001b');

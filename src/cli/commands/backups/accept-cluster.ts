@@ -5,7 +5,7 @@ import type { ClusterConfig } from '../../../config/types.ts';
 import { asError, WardenError, usageError } from '../../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
-import { CLUSTER_ID, ETCD_FLAGS, REASON } from '../../flags.ts';
+import { CLUSTER_ID, REASON } from '../../flags.ts';
 import { withCatalog, chosenCluster, hasStores } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterOf } from '../../../store/stores.ts';
@@ -21,7 +21,6 @@ export const definition = defineCommand({
     ['etcd-warden accept-cluster --voters 1', 'a recovered cluster stays at one member'],
   ],
   options: [REASON, CLUSTER_ID, ['--voters <count>', 'after a restore: accept that the cluster has only this many voters']],
-  shows: ETCD_FLAGS,
   uses: ['stores'],
   connects: () => true,
   changes: true,

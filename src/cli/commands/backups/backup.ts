@@ -6,7 +6,7 @@ import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
-import { ACCEPT_CLUSTER, ETCD_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE } from '../../flags.ts';
+import { ACCEPT_CLUSTER, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
 import { hintLine } from '../../output/hint.ts';
 import { count, indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
@@ -46,7 +46,7 @@ export const definition = defineCommand({
   ],
   options: FLAGS,
   shows: [
-    ...ETCD_FLAGS,
+    'to',
     'member',
     'max-rate',
     'heartbeat-url-file',
@@ -58,6 +58,7 @@ export const definition = defineCommand({
     ...RETENTION_FLAGS,
   ],
   uses: ['etcd', 'stores'],
+  describes: NAMES_CLUSTER,
   changes: true,
   async run(invocation) {
     const { loaded, context, output } = invocation;

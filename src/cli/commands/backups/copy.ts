@@ -20,6 +20,7 @@ export const definition = defineCommand({
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
   ],
   options: [['--missing', 'copy every backup that the destination lacks']],
+  shows: ['from', 'to'],
   uses: ['stores'],
   changes: true,
   async run(invocation) {

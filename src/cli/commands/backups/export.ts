@@ -34,7 +34,7 @@ type ExportInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup.files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
+    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup --backup-files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
     12: 'the key for encrypted backups is missing or wrong',
     13: 'no intact copy exists; discard anything written to standard output',

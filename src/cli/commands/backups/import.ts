@@ -8,6 +8,7 @@ import { count, type Text } from '../../output/text.ts';
 import { quote } from '../../../util/quote.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { NAMES_CLUSTER } from '../../flags.ts';
 
 export const definition = defineCommand({
   description:
@@ -21,8 +22,9 @@ export const definition = defineCommand({
     ['--time <time>', 'when the snapshot was taken (single file only)'],
     ['--label <text>', 'text to store with each backup'],
   ],
-  shows: ['recipients', 'identity-file', 'signing-key-file'],
+  shows: ['to', 'recipients', 'identity-file', 'signing-key-file'],
   uses: ['stores'],
+  describes: NAMES_CLUSTER,
   changes: true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;

@@ -1,6 +1,6 @@
 import { parseHistory } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
-import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../../flags.ts';
+import { DRY_RUN, YES } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 
 export const MAINTENANCE_EXIT_CODES = { 11: 'another process is working on the cluster', 14: 'refused by a safety rule' };
@@ -13,8 +13,8 @@ export const definition = defineCommand({
     ['etcd-warden compact --keep 10000 --endpoints 127.0.0.1:2379', 'keep the newest 10000 revisions'],
     ['etcd-warden compact --keep 10m --dry-run', 'show the plan for keeping 10 minutes of history'],
   ],
-  options: [['--keep <history>', 'number of revisions to keep, or a duration such as 10m (default: maintenance.keep)'], DRY_RUN, YES],
-  shows: MAINTENANCE_FLAGS,
+  options: [['--keep <history>', 'number of revisions to keep, or a duration such as 10m (default: --keep-history)'], DRY_RUN, YES],
+  shows: ['metrics-url', 'quota'],
   uses: ['etcd'],
   maintenanceFlags: true,
   changes: true,

@@ -1,5 +1,5 @@
 import { usageError } from '../../../errors.ts';
-import { DRY_RUN, MAINTENANCE_FLAGS } from '../../flags.ts';
+import { DRY_RUN } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
@@ -20,10 +20,10 @@ export const definition = defineCommand({
     DRY_RUN,
     [
       '--yes',
-      'do not ask for confirmation, and accept pauses that make the cluster unavailable, exceed maintenance.maxFreeze or fall outside the window',
+      'do not ask for confirmation, and accept pauses that make the cluster unavailable, exceed --max-freeze or fall outside the window',
     ],
   ],
-  shows: [...MAINTENANCE_FLAGS, 'settle', 'restart-quiet', 'emergency-keep', 'emergency-keep-revisions', 'quota-share'],
+  shows: ['metrics-url', 'quota', 'max-freeze', 'settle', 'restart-quiet', 'emergency-keep', 'emergency-keep-revisions', 'quota-share'],
   uses: ['etcd'],
   maintenanceFlags: true,
   changes: true,

@@ -1,17 +1,17 @@
-import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../../flags.ts';
+import { DRY_RUN, YES } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
 export const definition = defineCommand({
   description:
-    'Disarms the NOSPACE alarm, so that etcd accepts writes again. Every member must be below maintenance.quotaShare of its quota, or etcd would soon raise the alarm again. The command then writes and deletes a key to confirm that writes work. It never disarms CORRUPT.\nThe command shows its plan and asks for confirmation before it changes anything. If there is too little free space, use `defrag --all`.',
+    'Disarms the NOSPACE alarm, so that etcd accepts writes again. Every member must be below --quota-share of its quota, or etcd would soon raise the alarm again. The command then writes and deletes a key to confirm that writes work. It never disarms CORRUPT.\nThe command shows its plan and asks for confirmation before it changes anything. If there is too little free space, use `defrag --all`.',
   exitCodes: MAINTENANCE_EXIT_CODES,
   examples: [
     ['etcd-warden disarm --endpoints 127.0.0.1:2379', 'after `defrag`'],
     ['etcd-warden disarm --dry-run', 'show what prevents disarming'],
   ],
   options: [DRY_RUN, YES],
-  shows: MAINTENANCE_FLAGS,
+  shows: ['metrics-url', 'quota', 'quota-share'],
   uses: ['etcd'],
   maintenanceFlags: true,
   changes: true,

@@ -1,4 +1,3 @@
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { DOCTOR_FLAGS } from '../../doctor/flags.ts';
 
@@ -15,8 +14,7 @@ export const definition = defineCommand({
     ['etcd-warden doctor --upgrade 3.6', 'before an etcd upgrade'],
   ],
   options: DOCTOR_FLAGS,
-  shows: [...ETCD_FLAGS],
   uses: ['etcd', 'stores'],
-  needsNoConfigWith: ['log'],
+  ignoresConfig: (_, { log }) => log !== undefined,
   run: async (invocation) => (await import('../../doctor/doctor.ts')).doctor(invocation),
 });

@@ -1,4 +1,4 @@
-import { DRY_RUN, MAINTENANCE_FLAGS, TERMINATION_MESSAGE } from '../../flags.ts';
+import { DRY_RUN, TERMINATION_MESSAGE } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
@@ -11,7 +11,7 @@ export const definition = defineCommand({
     ['etcd-warden maintain --dry-run', 'show what is due'],
   ],
   options: [DRY_RUN, TERMINATION_MESSAGE],
-  shows: [...MAINTENANCE_FLAGS, 'keep-history', 'allow-single-member', 'maintenance-window'],
+  shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window'],
   uses: ['etcd'],
   maintenanceFlags: true,
   changes: true,

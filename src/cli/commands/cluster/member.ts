@@ -1,5 +1,4 @@
 import { usageError } from '../../../errors.ts';
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { flagOf } from '../../options.ts';
 import { MEMBER_FLAGS, type MemberInvocation } from '../../member/flags.ts';
@@ -27,7 +26,7 @@ const ACTIONS_BY_FLAG: Partial<Record<keyof MemberInvocation['options'], readonl
 
 export const definition = defineCommand({
   description:
-    'list: shows all members, even without quorum.\nadd: adds a learner, prints its etcd settings, waits until it has caught up, promotes it, and compares the data of all members.\npromote: promotes a learner to a voter.\nremove: transfers leadership if necessary, asks for confirmation, and removes the member.\nreplace: rebuilds a broken member with data from the other members. It shows the diagnosis and the plan, and asks for confirmation first. The old data is moved aside, never deleted. With --data-dir and either --unit or --static-pod, it also stops and starts etcd on this host.\nrestart: restarts the unit or static pod of this host, and waits until the member has caught up. It needs no NAME, and asks for confirmation if the quorum depends on the member.\nNAME can also be an ID or an address. Safety rules protect the quorum: docs/members.md explains them. After an interruption, rerun the same command.',
+    'Lists and changes the members of a cluster.\nlist: shows all members, even without quorum.\nadd: adds a learner, prints its etcd settings, waits until it has caught up, promotes it, and compares the data of all members.\npromote: promotes a learner to a voter.\nremove: transfers leadership if necessary, asks for confirmation, and removes the member.\nreplace: rebuilds a broken member with data from the other members. It shows the diagnosis and the plan, and asks for confirmation first. The old data is moved aside, never deleted. With --data-dir and either --unit or --static-pod, it also stops and starts etcd on this host.\nrestart: restarts the unit or static pod of this host, and waits until the member has caught up. It needs no NAME, and asks for confirmation if the quorum depends on the member.\nNAME can also be an ID or an address. Safety rules protect the quorum: docs/members.md explains them. After an interruption, rerun the same command.',
   exitCodes: {
     1: 'the member was not started or did not catch up in time',
     10: 'there is no such member',
@@ -52,7 +51,6 @@ export const definition = defineCommand({
   ],
   choices: ACTIONS,
   options: MEMBER_FLAGS,
-  shows: [...ETCD_FLAGS, 'coordinate'],
   uses: ['etcd'],
   maintenanceFlags: true,
   changes: true,

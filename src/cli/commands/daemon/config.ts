@@ -10,28 +10,28 @@ type ConfigInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'check: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.',
+    'Validates, prints or documents the configuration.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
   exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
   examples: [
     ['etcd-warden config check --config ./config.yaml', 'before a restart'],
     ['etcd-warden config check --connect', 'also test each store'],
     ['etcd-warden config print', 'find out where a value comes from'],
   ],
+  shows: 'all',
   choices: ['check', 'print', 'docs'],
   options: FLAGS,
+  ignoresConfig: ([action]) => action === 'docs',
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;
     if (args[0] === 'check') return check(invocation);
+    if (args[0] === 'docs') {
+      const markdown = (await import('../../../config/options/docs.ts')).docsMarkdown();
+      return { json: { markdown }, text: verbatim(markdown.trimEnd()) };
+    }
     if (options.connect === true) throw usageError('--connect works only with `config check`');
     // An invalid configuration has already failed the command at this point.
     const { printConfig, printedConfig } = await import('../../../config/print.ts');
     return { json: printedConfig(loaded), text: verbatim(printConfig(loaded).trimEnd()) };
-  },
-  withoutConfig: {
-    async docs() {
-      const { docsMarkdown } = await import('../../../config/options/docs.ts');
-      return { json: { markdown: docsMarkdown() }, text: verbatim(docsMarkdown().trimEnd()) };
-    },
   },
 });
 

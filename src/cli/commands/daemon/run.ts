@@ -1,10 +1,13 @@
 import { asError } from '../../../errors.ts';
 import { defineCommand } from '../../command.ts';
+import { RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nIf `changes.keep` is set, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.',
+    'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nWith --changes-keep, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.',
   examples: [['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit']],
+  shows: ['to', ...RETENTION_FLAGS, 'schedule', 'changes-keep', 'recipients', 'http-listen', 'log-level'],
+  describes: NAMES_CLUSTER,
   changes: true,
   connects: () => true,
   async run({ loaded, options, context, json }) {

@@ -1,10 +1,9 @@
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { CHANGES_FLAGS } from '../../inspect/flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Lists the change log, newest last, for all keys or for those that start with PREFIX. etcd does not record who changed a key.\nInstead of a prefix, you can name Kubernetes objects as in kubectl, with -n or -A.\nThe daemon records the change log if `changes.keep` is set. Point-in-time recovery (`restore --at`) uses the same log.\nWith --summary, the command shows where writes come from: by prefix, and for Kubernetes by kind, namespace and probable writer. Without a change log, the summary is based on the live keys.',
+    'Lists the change log, newest last, for all keys or for those that start with PREFIX. etcd does not record who changed a key.\nInstead of a prefix, you can name Kubernetes objects as in kubectl, with -n or -A.\nThe daemon records the change log with --changes-keep. Point-in-time recovery (`restore --at`) uses the same log.\nWith --summary, the command shows where writes come from: by prefix, and for Kubernetes by kind, namespace and probable writer. Without a change log, the summary is based on the live keys.',
   exitCodes: { 10: 'there is no change log' },
   examples: [
     ['etcd-warden changes --since 2h /app/', 'changes under /app/ in the last two hours'],
@@ -13,7 +12,7 @@ export const definition = defineCommand({
     ['etcd-warden changes --summary --since 1h', 'find the heaviest writers'],
   ],
   options: CHANGES_FLAGS,
-  shows: ['identity-file', ...ETCD_FLAGS],
+  shows: ['identity-file'],
   uses: ['stores'],
   connects: (_, { summary }) => summary === true,
   run: async (invocation) => (await import('../../inspect/changes.ts')).changes(invocation),

@@ -1,4 +1,3 @@
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { DIFF_FLAGS } from '../../inspect/flags.ts';
 
@@ -13,7 +12,7 @@ export const definition = defineCommand({
     ['etcd-warden diff latest live --values', 'changes since the newest backup, line by line'],
   ],
   options: DIFF_FLAGS,
-  shows: ['identity-file', ...ETCD_FLAGS],
+  shows: ['identity-file'],
   uses: ['stores'],
   connects: (args) => args.slice(0, 2).includes('live'),
   run: async (invocation) => (await import('../../inspect/diff.ts')).diff(invocation),

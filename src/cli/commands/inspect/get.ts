@@ -1,4 +1,3 @@
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { GET_FLAGS } from '../../inspect/flags.ts';
 
@@ -21,7 +20,7 @@ export const definition = defineCommand({
     ['etcd-warden get 2026-11-22T10:00 /app/settings --put', 'restore a lost key'],
   ],
   options: GET_FLAGS,
-  shows: ['identity-file', 'signing-trusted', ...ETCD_FLAGS],
+  shows: ['identity-file', 'signing-trusted'],
   uses: ['stores'],
   connects: ([source], { put, putPrefix }) => source === 'live' || put === true || putPrefix === true,
   run: async (invocation) => (await import('../../inspect/get.ts')).get(invocation),

@@ -20,7 +20,7 @@ export const definition = defineCommand({
   ],
   options: [
     ['--store <name>', 'test only this store'],
-    ['--etcd <path>', 'etcd binary to start (default: drill.etcd, else etcd on the PATH)'],
+    ['--etcd <path>', 'etcd binary to start (default: --drill-etcd, else etcd on the PATH)'],
     ACCEPT_UNSIGNED,
     ['--shared-disk', 'allow a disk that another etcd uses, even though the drill slows that etcd down'],
   ],

@@ -1,4 +1,3 @@
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { RECOVER_FLAGS } from '../../recover/flags.ts';
 
@@ -8,10 +7,14 @@ export const definition = defineCommand({
   exitCodes: {
     0: 'the cluster works, or nothing is broken',
     1: 'an error; correct its cause, and run the same command again',
+    2: 'invalid command line or configuration',
     3: 'the cluster works, but a store lacks the record of the recovery or a backup; with --undo: a step is left for later',
     10: 'no usable data was found',
     11: 'another `recover` is running on this host',
+    12: 'the key for the encrypted backup is missing or wrong',
+    13: 'the data is damaged or does not match',
     14: 'refused, and nothing was changed. On RKE2, k3s and other platforms, it prints the plan',
+    130: 'interrupted; the same command continues',
   },
   examples: [
     ['etcd-warden recover', 'on one host: back to a working cluster of one member'],
@@ -21,7 +24,7 @@ export const definition = defineCommand({
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   options: RECOVER_FLAGS,
-  shows: ['identity-file', 'signing-trusted', ...ETCD_FLAGS],
+  shows: ['identity-file', 'signing-trusted'],
   uses: ['stores'],
   // It finds the connection itself, for the member that it works on.
   connects: () => false,

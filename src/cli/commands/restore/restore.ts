@@ -1,12 +1,11 @@
 import { usageError } from '../../../errors.ts';
-import { ETCD_FLAGS } from '../../flags.ts';
 import { defineCommand } from '../../command.ts';
 import { firstGiven } from '../../options.ts';
 import { RESTORE_FLAGS } from '../../restore/flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Creates the data directories of a new cluster from a backup. For disaster recovery, start with --plan: it prints every command for every host, and changes nothing. docs/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`changes.keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
+    'Creates the data directories of a new cluster from a backup. After a disaster, try `recover` first: it does the whole recovery.\nWhere `recover` cannot, start with --plan: it prints every command for every host, and changes nothing. With --latest, the plan uses the disk of a member instead of the backup if the disk has newer data. docs/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`run --changes-keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
   exitCodes: {
     0: 'the data directory is ready; with --check: all members have the restored data; with --preview: the data was compared',
     1: 'with --check: some members did not respond, or the data could not be compared; with --preview: there was nothing to compare with',
@@ -42,7 +41,7 @@ export const definition = defineCommand({
     ['etcd-warden restore --check https://10.0.0.1:2379,https://10.0.0.2:2379', 'compare the running members with the restored data'],
   ],
   options: RESTORE_FLAGS,
-  shows: ['include-deleted', 'identity-file', 'signing-trusted', ...ETCD_FLAGS],
+  shows: ['include-deleted', 'identity-file', 'signing-trusted'],
   uses: ['stores'],
   // The certificates of this host's etcd must not go to the endpoints that --check names.
   connects: (_, { check }) => typeof check !== 'string',
