@@ -8,11 +8,13 @@ import type { RankedSources } from '../restore/candidates/types.ts';
 import { DEFAULT_REVISION_BUMP } from '../restore/database/revision-bump.ts';
 import { refused } from '../restore/errors.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
+import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
+import { command } from '../util/quote.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
-import { isRunning, othersOf } from './decide/members.ts';
+import { isRunning, lostHostsOf, othersOf } from './decide/members.ts';
 import type { ConfirmedRebuild, GatheredFacts, OldCluster } from './decide/types.ts';
 import { checkHost } from './host/local-member.ts';
 import { readPrivateChanges } from './host/private-address.ts';
@@ -25,7 +27,7 @@ import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './types.ts';
 
 export interface Proposal {
-  readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> & Pick<Rebuild, 'named' | 'controlPlane'>;
+  readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> & Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts'>;
   readonly origin: GatheredFacts['source'];
   readonly databaseBytes: number;
   /** Set if this host needs a new control plane. */
@@ -77,7 +79,16 @@ export async function proposeRebuild(
     },
   );
   try {
-    const planned = await planner?.plan(member, source, request.controlPlane!);
+    const sourceHosts = (prepared.summary?.members ?? []).flatMap(({ peerUrls }) => peerUrls.map(hostOf));
+    const clusters = [situation.current, ...(situation.stored === undefined ? [] : [situation.stored])];
+    const lost = othersOf(clusters).map(({ name }) => name);
+    const planned = await planner?.plan(member, source, request.controlPlane!, lostHostsOf({ clusters, sourceHosts, lost, running: [] }));
+    // Without a manifest, only the data shows where this host's etcd has its own.
+    if (planned?.member.hasData === true && planned.member.dataDir !== member.dataDir && request.named === '')
+      throw refused(
+        `${planned.member.dataDir} has data of etcd that was not compared, and may be the newest`,
+        `name the source: ${command('--from-data-dir', planned.member.dataDir)}, or --latest`,
+      );
     const { summary, request: built, survivor } = prepared;
     const entries = survivor?.lostEntries ?? 0;
     const login = await checkLogin(summary, accessOf(cluster), { ...member, mayChange: (survivor?.log?.unapplied ?? 0) > entries });
@@ -108,6 +119,7 @@ export async function proposeRebuild(
         acceptSuspect: built.acceptSuspect,
         etcdVersion: prepared.minor.minor,
         kubernetes: built.source.kubernetes === true,
+        sourceHosts,
         controlPlane: planned?.controlPlane,
       },
       planned,

@@ -11,8 +11,11 @@ import { exists, writeEdit } from '../local-data/files.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import type { LocalConnection } from '../platform/instances/connection.ts';
+import { isSameFile } from '../platform/instances/files.ts';
 import { readIdentity } from '../platform/instances/list.ts';
 import { readPodLaunches } from '../platform/instances/pods.ts';
+import type { EtcdInstance } from '../platform/instances/types.ts';
+import { readKubeletFacts } from '../platform/start/kubelet.ts';
 import { MANIFESTS } from '../platform/static-pods.ts';
 import { refused } from '../restore/errors.ts';
 import type { DatabaseSink } from '../restore/types.ts';
@@ -23,6 +26,7 @@ import {
   controlKubelet,
   findPodsObstacle,
   heldPathOf,
+  listLeftovers,
   locateManifest,
   manifestOf,
 } from '../platform/service/static-pods.ts';
@@ -32,8 +36,9 @@ import { urlOf } from './kubeadm/client.ts';
 import { dataReaderOf } from './kubeadm/cluster-data.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';
 import { installFiles, type PlannedFile, saveFiles, uninstallFiles } from './kubeadm/install.ts';
-import { KUBELET_CONFIG } from './kubeadm/kubelet.ts';
+import { KUBELET_CONFIG, KUBELET_KUBECONFIG, readNodeName } from './kubeadm/kubelet.ts';
 import { describePod, PODS } from './kubeadm/manifests.ts';
+import { checkKubelet } from './kubeadm/preflight.ts';
 import { hasLostAddress, PKI, planRebuild } from './kubeadm/rebuild.ts';
 import { registerControlPlane } from './kubeadm/register.ts';
 import type { StepWork } from './steps.ts';
@@ -43,6 +48,8 @@ export interface ControlPlaneOptions {
   readonly newCa: boolean;
   readonly name: string | undefined;
   readonly address: string | undefined;
+  /** A path or a `unix://` URL. */
+  readonly criSocket: string | undefined;
 }
 
 export interface PlannedControlPlane {
@@ -70,6 +77,25 @@ export async function isControlPlaneUnusable(): Promise<boolean> {
   const manifest = await readFile(etcd, 'utf8');
   const needed = [KUBELET_CONFIG, (await describePod(manifest)).inputs.get('trusted-ca-file') ?? KUBELET_CONFIG];
   return (await hasLostAddress(manifest)) || (await Promise.all(needed.map((path) => exists(path)))).includes(false);
+}
+
+/** Whether this is the process of kubeadm's etcd, whose manifest was deleted. */
+export async function isLeftover({ platform, pid, effective }: EtcdInstance, signal: AbortSignal): Promise<boolean> {
+  if (platform !== 'plain' || effective.dataDir !== DATA_DIR) return false;
+  return (await listLeftovers(['etcd'], signal)).some((each) => each.pid === pid);
+}
+
+/** A kubelet that keeps its settings also keeps its container runtime. */
+async function chooseCriSocket(given: string | undefined, signal: AbortSignal): Promise<string | undefined> {
+  const path = given?.replace(/^unix:\/\//i, '');
+  if (path?.startsWith('/') === false)
+    throw refused(`${JSON.stringify(given)} is not a socket`, 'give --cri-socket a path, such as unix:///run/containerd/containerd.sock');
+  const { socket, deadRuntime } = await readKubeletFacts(signal);
+  const isKept = socket !== undefined && (await readNodeName('/')) !== undefined;
+  if (isKept && path !== undefined && !(await isSameFile('/', socket, path)))
+    throw refused(`the kubelet of this host uses ${socket}, not ${path}`, 'omit --cri-socket');
+  const chosen = path ?? (isKept || deadRuntime === undefined ? socket : undefined);
+  return chosen && `unix://${chosen}`;
 }
 
 /** The files may not exist yet. */
@@ -125,7 +151,12 @@ export class ControlPlanePlanner {
   }
 
   /** @throws WardenError `refused` */
-  async plan(member: LocalMember, source: FixedSource, options: ControlPlaneOptions): Promise<PlannedControlPlane> {
+  async plan(
+    member: LocalMember,
+    source: FixedSource,
+    options: ControlPlaneOptions,
+    lostHosts: readonly string[],
+  ): Promise<PlannedControlPlane> {
     const [context, file] = [this.#context, this.#file!];
     const { signal, inputs } = context;
     context.progress({ step: 'look', message: 'planning the control plane' });
@@ -135,12 +166,18 @@ export class ControlPlanePlanner {
         'give --apiserver-advertise-address an address of this host',
       );
     const obstacle = await findPodsObstacle(PODS, signal);
-    if (obstacle !== undefined) throw refused(obstacle, 'prepare this host as for `kubeadm init`');
+    if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command. The package of the kubelet has its unit');
+    const present = await Promise.all(PODS.map(locateManifest));
+    const running = (await listLeftovers(PODS, signal)).map(({ pod }) => pod);
+    const stopped = PODS.filter((pod, index) => present[index] !== undefined || running.includes(pod));
     const db = await openBolt({ size: file.size, read: (offset, length) => file.read(offset, length) }, signal);
     const timeMs = 'time' in source ? Date.parse(source.time) : context.now().getTime();
     const { facts, files, manifests } = await planRebuild(
       {
         ...options,
+        criSocket: await chooseCriSocket(options.criSocket, signal),
+        stopped,
+        lostHosts,
         readData: dataReaderOf(db, this.#scratch, signal),
         stored: storedFileSets(inputs.catalog?.backups ?? [], timeMs, inputs, context),
         // This is in memory, so the keys reach no disk before the question.
@@ -152,9 +189,11 @@ export class ControlPlanePlanner {
     if (launch?.dataDir === undefined)
       throw refused('the manifest of etcd has no data directory on the host', 'follow `etcd-warden restore --latest --plan`');
     const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
+    const texts = files.flatMap((each): [string, string][] => ('content' in each ? [[each.path, each.content.toString()]] : []));
+    await checkKubelet(Object.values(manifests), context, new Map(texts));
     const isNewHost = (await locateManifest('etcd')) === undefined;
     return {
-      controlPlane: { ...facts, manifests, isNewHost },
+      controlPlane: { ...facts, manifests, isNewHost, leftovers: isNewHost ? stopped : [] },
       files,
       member: {
         ...member,
@@ -209,15 +248,14 @@ export const INSTALL_STEP: StepWork<RebuildJournal> = {
 export const REGISTER_STEP: StepWork<RebuildJournal> = {
   title: 'wait for the Node of this host, and mark it as a control-plane node',
   async run({ rebuild }, { signal }) {
-    const { name, oldServer, server } = rebuild.controlPlane!;
     await registerControlPlane(rebuild.controlPlane!, { timeoutMs: START_TIMEOUT_MS, signal });
-    return [`${name} is a control-plane node`, ...(oldServer === undefined ? [] : [`the cluster publishes ${server} as its address`])];
+    return [`${rebuild.controlPlane!.name} is a control-plane node`];
   },
 };
 
 /** The pods must be stopped. */
 export async function uninstallControlPlane(journal: Journal, signal: AbortSignal): Promise<void> {
-  if (journal.mode !== 'rebuild' || journal.rebuild.controlPlane === undefined) return;
-  await uninstallFiles(savedFilesOf(journal));
-  await controlKubelet('restart', signal);
+  const isInstalled = journal.mode === 'rebuild' && journal.rebuild.controlPlane !== undefined;
+  if (isInstalled) await uninstallFiles(savedFilesOf(journal));
+  if (isInstalled || journal.files.some(({ path }) => path === KUBELET_KUBECONFIG)) await controlKubelet('restart', signal);
 }

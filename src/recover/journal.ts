@@ -36,6 +36,8 @@ interface JournalBase extends RunProgress {
   readonly movedBefore: readonly string[];
   /** Each file that was changed, with the copy of the original. A file that was created has none. */
   files: { readonly path: string; readonly copy: string | undefined }[];
+  /** When its clients were first started, in epoch milliseconds. */
+  clientsStartedMs?: number;
   /** The edits that move etcd to its private address, until they are taken back. */
   temporary?: readonly (FileEdit & { readonly before: string | undefined })[] | undefined;
 }
@@ -46,6 +48,10 @@ export interface RebuildJournal extends JournalBase, PastRebuild {
   /** How many of its keys are etcd-warden's own. */
   ownKeyCount?: number;
   successions?: readonly Succession[];
+  /** The addresses of the Kubernetes API servers that the recovered data lists. */
+  apiServers?: readonly string[];
+  /** Set once the cluster's endpoint is being replaced by this host's API server. */
+  moved?: { readonly oldServer: string; readonly server: string };
 }
 
 export interface JoinJournal extends JournalBase, PastJoin {

@@ -1,16 +1,21 @@
 /** The steps that are left to the operator after a recovery. Pure. */
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
+import { heldPathOf, manifestOf } from '../platform/static-pods.ts';
 import { restartCaches } from '../restore/plan/steps.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { locationOf, othersOf } from './decide/members.ts';
+import { hasApiServer } from './decide/order.ts';
 import type { OldMember } from './decide/types.ts';
 import type { LocalMember } from './host/types.ts';
 import { copiesDirectoryOf, type Journal, type RebuildJournal } from './journal.ts';
 import type { EndpointCheck } from './kubeadm/api-server.ts';
+import type { Health } from './kubeadm/health.ts';
 import { newHostCommands } from './kubeadm/new-hosts.ts';
 import { stepsAfterNewControlPlane } from './kubeadm/rebuild-text.ts';
+
+const MAX_NAMES = 10;
 
 /** A bare host is enough if both members use the same scheme and port. */
 export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flags: readonly string[]): string {
@@ -30,19 +35,22 @@ export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flag
 
 export interface Aftermath {
   readonly endpoint: EndpointCheck | undefined;
+  readonly health: Health | undefined;
   /** The flags that a command on another host needs. */
   readonly flags: readonly string[];
 }
 
-export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, flags }: Aftermath): { next: Step[]; later: Step[] } {
-  const { member } = journal;
+export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, health, flags }: Aftermath): { next: Step[]; later: Step[] } {
+  const { member, moved } = journal;
   const { clusters, running, controlPlane } = journal.rebuild;
   const others = othersOf(clusters);
   const absent = others.filter(({ name }) => !running.includes(name));
   const later = absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags);
+  const changed = controlPlane ?? (moved && { ...moved, name: member.name, address: hostOf(moved.server), createdKeys: [] });
   const next = [
-    ...endpointSteps(endpoint, absent, member),
-    ...(controlPlane === undefined ? [] : stepsAfterNewControlPlane(controlPlane)),
+    ...evictionSteps(journal, health),
+    ...endpointSteps(endpoint, absent, others, member),
+    ...(changed === undefined ? [] : stepsAfterNewControlPlane(changed)),
     ...restartSteps(journal, 'recovered'),
     // With a new CA, the certificates of the old hosts no longer fit.
     ...(controlPlane?.createdKeys.some((key) => key !== 'sa') === true ? [] : absent).map((other) => ({
@@ -62,9 +70,49 @@ export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, flags }: 
   return { next, later };
 }
 
-function endpointSteps(check: EndpointCheck | undefined, absent: readonly OldMember[], { peerUrls }: LocalMember): Step[] {
+/** Returns the nodes that should report, but do not. */
+export function overdueNodesOf({ rebuild }: RebuildJournal, health: Health | undefined): string[] {
+  return health?.nodes?.silent.filter((name) => !rebuild.lost.includes(name)) ?? [];
+}
+
+/** A node that the data shows as unreachable is tainted at once. For the others, the controller manager's grace period comes on top. */
+export function evictionTimeOf({ clientsStartedMs }: RebuildJournal, health: Health | undefined): string | undefined {
+  if (clientsStartedMs === undefined || health?.tolerationSeconds === undefined) return undefined;
+  return new Date(clientsStartedMs + health.tolerationSeconds * 1000).toISOString().replace(/\.\d+/, '');
+}
+
+function evictionSteps(journal: RebuildJournal, health: Health | undefined): Step[] {
+  const [nodes, time] = [overdueNodesOf(journal, health), evictionTimeOf(journal, health)];
+  if (nodes.length === 0 || time === undefined) return [];
+  const pause = `\`${command('mv', manifestOf('kube-controller-manager'), heldPathOf('kube-controller-manager'))}\``;
+  return [
+    {
+      title: `before ${time}: let ${namesText(nodes)} reach this API server`,
+      why: 'from then on, Kubernetes can evict the pods of nodes that do not report. Deleting the lost nodes first makes that more likely',
+      commands: [],
+      notes: [
+        `to gain time, keep every controller manager stopped until the nodes report${journal.member.pods.length > 0 ? `; here with ${pause}` : ''}`,
+      ],
+      decision: true,
+    },
+  ];
+}
+
+/** JSON has all names. */
+export function namesText(names: readonly string[]): string {
+  return `${names.slice(0, MAX_NAMES).join(', ')}${names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''}`;
+}
+
+function endpointSteps(
+  check: EndpointCheck | undefined,
+  absent: readonly OldMember[],
+  old: readonly OldMember[],
+  { peerUrls }: LocalMember,
+): Step[] {
   if (check === undefined || check.outcome === 'none') return [];
   const { outcome, endpoint, others, failure } = check;
+  // The address of a member is no load balancer. It works once that member has joined.
+  if ([{ peerUrls }, ...old].some((each) => each.peerUrls.map(hostOf).includes(hostOf(endpoint)))) return [];
   const hosts = [...new Set([...absent.map((each) => hostOf(each.peerUrls[0] ?? '')), ...others.map((each) => hostOf(each))])];
   const found = {
     reaches: `${endpoint} reaches this API server, but the API server of an old host would serve the old data`,
@@ -81,13 +129,19 @@ function endpointSteps(check: EndpointCheck | undefined, absent: readonly OldMem
     : [{ title: actions.join(', and '), why: found, where: 'the load balancer or DNS', commands: [], decision: true }];
 }
 
-export function restartSteps({ member, rebuild, restoreRecord }: RebuildJournal, after: 'recovered' | 'undone'): Step[] {
+export function restartSteps({ member, rebuild, restoreRecord, apiServers = [] }: RebuildJournal, after: 'recovered' | 'undone'): Step[] {
+  const joining = othersOf(rebuild.clusters).filter(({ name }) => after === 'recovered' && rebuild.running.includes(name));
+  const handled = [...(hasApiServer(member) ? [member] : []), ...joining].flatMap(({ peerUrls }) => peerUrls.map(hostOf));
+  const hosts = apiServers.filter((host) => !handled.includes(host));
+  const scope = hasApiServer(member) ? 'of other hosts' : 'on all their hosts';
+  const units = member.units ?? [];
   const isBumped = after === 'recovered' && restoreRecord?.raisedFrom !== undefined;
   const others: Step = {
-    title: `restart ${rebuild.kubernetes ? 'the API servers, controller managers and schedulers of other hosts' : 'the clients that watch or cache keys'}`,
+    title: `restart ${rebuild.kubernetes ? `the API servers, controller managers and schedulers ${scope}` : 'the clients that watch or cache keys'}`,
     why: isBumped ? 'they hold the state of the old cluster' : 'they may have seen higher revisions, and would miss changes',
-    where: WHERE_PHRASES.sameClients,
-    commands: [],
+    where: hosts.length === 0 ? WHERE_PHRASES.sameClients : hosts.join(', '),
+    commands: hosts.length === 0 || units.length === 0 ? [] : [command('systemctl', 'restart', ...units)],
+    notes: hosts.length === 0 ? [] : ['the data lists API servers at these addresses. `recover --join` restarts the one of its own host'],
     decision: true,
   };
   if (!rebuild.kubernetes) return [others];

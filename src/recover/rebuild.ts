@@ -27,7 +27,7 @@ import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
 import type { Rebuild } from './types.ts';
 import { startWithoutRival, waitForOthers } from './waiting.ts';
-import { countOwnKeys } from './writes.ts';
+import { countOwnKeys, listApiServers } from './writes.ts';
 
 export interface RebuildRequest extends SourceRequest {
   /** The flags that a command on another host needs. */
@@ -148,6 +148,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);
+      journal.apiServers ??= await listApiServers(access, signal);
       freed = await makeRoom(access, quotaOf(await service.readLaunch(signal)), context);
       // Other hosts must recognize it as a successor from the moment that it serves clients.
       await recordSuccession(journal, access, context);

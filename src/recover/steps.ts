@@ -4,14 +4,16 @@ import { probePort } from '../etcd/cluster/port-state.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
 import type { RecoverContext } from './context.ts';
-import { controlKubelet } from '../platform/service/static-pods.ts';
+import { runCommand } from '../platform/service/run-command.ts';
+import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
 import type { HostStepName } from './decide/order.ts';
 import { hasChangedHost, WAITING_STEP } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type SavedJournal, saveJournal } from './journal.ts';
-import { waitForApiServer } from './kubeadm/api-server.ts';
+import { adaptCluster } from './kubeadm/adapt.ts';
+import { waitForApiServer, waitForApiServerUnit } from './kubeadm/api-server.ts';
 
 export interface StepWork<Journal> {
   /** In the imperative, for the screen. */
@@ -116,37 +118,50 @@ export async function withHostState(
 }
 
 /** The steps that a rebuild, a join and an undo share. */
-export function hostWorkOf({ label, pods, dependents }: LocalMember): Record<HostStepName, StepWork<SavedJournal>> {
-  const units = [label, ...dependents].join(', ');
+export function hostWorkOf({ label, pods, units = [], dependents }: LocalMember): Record<HostStepName, StepWork<SavedJournal>> {
+  const stopped = [label, ...dependents].join(', ');
+  const controlPlane = [...pods, ...units];
   return {
     'stop-clients': {
       title: 'stop the control plane of this host',
       async run({ member }, { signal }) {
         await stopClients(member, signal);
-        return [`stopped ${pods.join(', ')}`];
+        return [`stopped ${controlPlane.join(', ')}`];
       },
     },
     'stop-etcd': {
-      title: `stop ${units}`,
+      title: `stop ${stopped}`,
       async run({ member }, { signal }) {
         await serviceOf(member).stop(signal);
-        return [`stopped ${units}`];
+        return [`stopped ${stopped}`];
       },
     },
     'start-clients': {
-      title: `start ${pods.length > 0 ? 'the control plane of this host' : dependents.join(', ')}`,
-      async run({ member }, { signal }) {
-        await startClients(member, signal);
-        return [`started ${[...pods, ...dependents].join(', ')}`];
+      title: `start ${controlPlane.length > 0 ? 'the control plane of this host' : dependents.join(', ')}`,
+      async run(journal, { signal, now }) {
+        journal.clientsStartedMs ??= now().getTime();
+        await saveJournal(journal);
+        await startClients(journal.member, signal);
+        // The undo of a new host has removed its manifests.
+        const manifests = await Promise.all(pods.map(locateManifest));
+        const started = [...pods.filter((_, index) => manifests[index] !== undefined), ...units, ...dependents];
+        return started.length === 0 ? [] : [`started ${started.join(', ')}`];
       },
     },
     // The kubelet may have listed its pods from an API server of the old cluster. Its restart restarts no pod.
     'restart-kubelet': {
-      title: 'wait for the API server, and restart the kubelet',
-      async run(_, { signal }) {
+      title: `wait for the API server, ${units.length > 0 ? '' : "correct its kubelet access and the cluster's endpoint if needed, "}and restart the kubelet`,
+      async run(journal, { signal }) {
+        if (units[0] !== undefined) {
+          const problem = await waitForApiServerUnit(units[0], signal);
+          // 5: this host has no kubelet.
+          await runCommand('systemctl', ['try-restart', '--no-block', 'kubelet'], signal, [5]);
+          return [problem === undefined ? 'the API server responds' : { warning: problem }];
+        }
         await waitForApiServer({ timeoutMs: START_TIMEOUT_MS, signal });
+        const adapted = await adaptCluster(journal, signal);
         await controlKubelet('restart', signal);
-        return ['the API server is ready, and the kubelet was restarted'];
+        return [...adapted, 'the API server is ready, and the kubelet was restarted'];
       },
     },
   };

@@ -44,4 +44,6 @@ export interface NewControlPlane extends RebuildFacts {
   readonly manifests: Readonly<Record<Pod, string>>;
   /** The host had no etcd manifest, so there is nothing to stop, or to start again after an undo. */
   readonly isNewHost: boolean;
+  /** The pods that such a host still has, or whose processes have not exited yet. */
+  readonly leftovers?: readonly string[];
 }

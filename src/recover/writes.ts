@@ -1,4 +1,5 @@
 /** Counts what clients have written to the new cluster. etcd-warden's own keys do not count. */
+import { isIP } from 'node:net';
 import { withMember } from '../etcd/client/member-client.ts';
 import { ownKeys } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
@@ -32,6 +33,14 @@ async function scanKeys(
       key = page.more && found.length > 0 ? Buffer.concat([found.at(-1)!.key, ZERO]) : undefined;
     }
   });
+}
+
+/** Each Kubernetes API server keeps a key with its address, on a lease that a restore renews. */
+export async function listApiServers(access: ClusterAccess, signal: AbortSignal): Promise<string[]> {
+  const prefix = '/registry/masterleases';
+  const found: string[] = [];
+  await scanKeys(access, [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)], ({ key }) => void found.push(key.toString()), signal);
+  return found.map((key) => key.slice(prefix.length + 1)).filter((address) => isIP(address) !== 0);
 }
 
 /** A backup contains the lock under which it was taken, which expires in the new cluster. */

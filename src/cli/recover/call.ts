@@ -172,6 +172,7 @@ export async function perform<Journal extends SavedJournal>(
 
 export interface Ending {
   readonly summary: string;
+  readonly details?: Text;
   readonly next: readonly Step[];
   readonly later: readonly Step[];
   /** Where the old data is. */
@@ -203,6 +204,7 @@ export function resultOf(call: Call, screen: Screen, { steps, warnings }: Proced
         '',
       ],
       ending.summary,
+      ending.details,
       labelled('warning', warnings),
       nextText(ending.next),
     ],

@@ -40,6 +40,7 @@ export const RECOVER_FLAGS = [
     '--apiserver-advertise-address <ip>',
     'on a new or renumbered kubeadm host: its address (default: one in the old subnet, else that of the default route)',
   ],
+  ['--cri-socket <path>', 'on a new kubeadm host with several container runtimes: the socket of the one to use'],
   'StatefulSet:',
   ['--manifest <file>', 'an etcd StatefulSet, whose plan is printed as by `restore --plan`', 'repeatable'],
   ['--image <image>', 'with --manifest: etcd-warden image for the Jobs'],

@@ -1,12 +1,15 @@
 /** Shows, confirms and runs `recover --join`. */
+import { hasApiServer } from '../../recover/decide/order.ts';
 import type { JoinDecision } from '../../recover/decide/types.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
 import { checkJoin, describeNewer, type JoinCheck, joinSteps } from '../../recover/join.ts';
 import { type JoinJournal, newJournal } from '../../recover/journal.ts';
+import { checkHealth } from '../../recover/kubeadm/health.ts';
 import { cleanUpSteps } from '../../recover/next-steps.ts';
 import { takeBackSteps, withdrawnOf } from '../../recover/undo.ts';
 import type { CommandResult } from '../command.ts';
 import { ask, type Call, clusterJson, membersText, perform, resultOf, type Screen } from './call.ts';
+import { healthJson, healthText } from './health-text.ts';
 
 export async function join(call: Call, decision: JoinDecision, host: string): Promise<CommandResult> {
   const { context, journal: last, findings } = call;
@@ -30,14 +33,16 @@ export async function join(call: Call, decision: JoinDecision, host: string): Pr
   }
   const outcome = await perform(call, journal, joinSteps(journal));
   const kept = await listOldData(journal);
+  const health = hasApiServer(member) ? await checkHealth(member, {}, context.signal) : undefined;
   return resultOf(call, screen, outcome, {
     summary: `JOINED: ${member.name} is a voter of cluster ${journal.successor}.`,
+    details: healthText(health, []),
     next: [],
     later: [],
     kept,
     cleanUp: cleanUpSteps(journal, kept),
     isPartial: false,
-    json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null },
+    json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null, kubernetes: healthJson(health, undefined) },
   });
 }
 

@@ -1,10 +1,11 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
 import type { Proposal } from '../../recover/assess.ts';
+import { hasApiServer } from '../../recover/decide/order.ts';
 import { othersOf } from '../../recover/decide/members.ts';
 import type { OldCluster, RebuildDecision } from '../../recover/decide/types.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
-import { describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
+import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
 import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
 import { lossSentences, reconstructionText } from '../../restore/from-data/reconstruction.ts';
@@ -17,7 +18,16 @@ import { type Call, clusterJson, membersText, type Screen, START_MAY_SUFFICE } f
 const V2_LOSS =
   'ALL DATA OF THE v2 API, which only the old data directory keeps. If an old member still responds, save it first: `curl ENDPOINT/v2/keys?recursive=true`';
 
-export function rebuildScreen(call: Call, decision: RebuildDecision, proposal: Proposal, steps: Screen['steps']): Screen {
+const EVICTION =
+  'a node that cannot reach the recovered API server CAN LOSE ITS PODS, by default 5 minutes after the control plane starts. Be ready to correct the load balancer or the workers';
+
+export function rebuildScreen(
+  call: Call,
+  decision: RebuildDecision,
+  proposal: Proposal,
+  steps: Screen['steps'],
+  move?: RebuildJournal['moved'],
+): Screen {
   const { invocation, context, member } = call;
   const { rebuild, ranked, revisions, dropped, edits } = proposal;
   const { clusters, undeclared, startMaySuffice } = decision;
@@ -40,8 +50,9 @@ export function rebuildScreen(call: Call, decision: RebuildDecision, proposal: P
         ],
       ],
       ['lost', lossText({ ...proposal, clusters }, member.dataDir, context.now())],
-      ['kubeadm', controlPlane && describeRebuild(controlPlane)],
+      ['kubeadm', controlPlane === undefined ? move && describeMove(move.oldServer, move.server) : describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
+      ['nodes', hasApiServer(member) ? EVICTION : undefined],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
     ],
     details: proposal.preview?.compared !== undefined && [preview?.text, ''],
@@ -88,6 +99,7 @@ export function continuingScreen(
       ...(journal.mayHaveServed === true ? [] : foundFacts(decision)),
       ['data', `${sourceText(source, revision)}, as confirmed then`],
       ['lost', lossText({ rebuild, clusters, flaws: [], revisions, since }, member.dataDir, context.now())],
+      ['nodes', hasApiServer(member) ? EVICTION : undefined],
     ],
     warnings: [],
     steps,
@@ -193,7 +205,7 @@ function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean
 
 function clientsText({ member }: Call, proposal: Proposal): Text {
   const { source, seen, bump } = proposal.revisions;
-  const stopped = [...(member.pods.length > 0 ? ['the control plane of this host'] : []), ...member.dependents];
+  const stopped = [...(member.pods.length > 0 ? ['the control plane of this host'] : []), ...(member.units ?? []), ...member.dependents];
   const scope = stopped.length === 0 ? 'recover cannot stop them' : `recover stops only ${stopped.join(', ')}`;
   const advice = 'restart the clients that watch or cache keys, or add --bump-revision';
   const revisions = goesBack(proposal)

@@ -3,18 +3,23 @@ import { resolve } from 'node:path';
 import { asError } from '../../errors.ts';
 import { findLaterObstacles } from '../../recover/assess.ts';
 import { saveControlPlane, withControlPlane } from '../../recover/control-plane.ts';
-import { isRunning, othersOf } from '../../recover/decide/members.ts';
+import { isRunning, othersOf, resolveLost } from '../../recover/decide/members.ts';
+import { hasApiServer } from '../../recover/decide/order.ts';
 import type { RebuildDecision } from '../../recover/decide/types.ts';
 import { checkHost } from '../../recover/host/local-member.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
 import { newJournal, type RebuildJournal } from '../../recover/journal.ts';
+import { predictMove } from '../../recover/kubeadm/adapt.ts';
 import { checkEndpoint } from '../../recover/kubeadm/api-server.ts';
-import { cleanUpSteps, stepsAfterRebuild } from '../../recover/next-steps.ts';
+import { checkHealth } from '../../recover/kubeadm/health.ts';
+import { checkKubelet } from '../../recover/kubeadm/preflight.ts';
+import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import { type RebuildRequest, rebuildSteps } from '../../recover/rebuild.ts';
 import { refused } from '../../restore/errors.ts';
 import type { CommandResult } from '../command.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { ask, type Call, namedSourceOf, perform, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
+import { healthJson, healthText } from './health-text.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
 
 export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest): Promise<CommandResult> {
@@ -27,7 +32,9 @@ export async function rebuild(given: Call, decision: RebuildDecision, request: R
   const proposal = { ...draft!, warnings: [...obstacles, ...warnings] };
   const survivors = request.elsewhere.flatMap(({ memberId }) => memberId ?? []);
   const proposed = { ...proposal.rebuild, clusters, running, survivors, hadQuorum: decision.quorum === 'yes' };
-  const screen = rebuildScreen(call, decision, proposal, rebuildSteps(member, proposed, request, []));
+  const declared = [...undeclared, ...resolveLost(call.invocation.options.lost ?? [], clusters)].map(({ name }) => name);
+  const move = member.pods.includes('kube-apiserver') ? await predictMove({ ...proposed, lost: declared }) : undefined;
+  const screen = rebuildScreen(call, decision, proposal, rebuildSteps(member, proposed, request, []), move);
   const lost = await ask(call, screen, { what: `recover the cluster on ${member.name}`, undeclared, clusters });
   if (!Array.isArray(lost)) return lost;
   const journal: RebuildJournal = {
@@ -47,6 +54,7 @@ export function requestOf(
     newCa: invocation.options.newCa === true,
     name: invocation.options.nodeName?.trim().toLowerCase(),
     address: invocation.options.apiserverAdvertiseAddress?.replaceAll(/[[\]\s]/g, '').toLowerCase(),
+    criSocket: invocation.options.criSocket?.trim(),
   };
   const { stateDir } = context.config;
   const { fromDataDir } = invocation.options;
@@ -84,6 +92,9 @@ export async function resume(
     throw refused('the source of this recovery is a backup, and no store can be read', 'name its store with --from');
   const isChecked = journal.mayHaveServed !== true && confirmed.controlPlane === undefined;
   const warnings = isChecked ? await checkHost(member, { joins: false, isResumed: true }, context) : [];
+  // A reboot may have turned swap on again.
+  if (confirmed.controlPlane !== undefined && journal.done.includes('control-plane'))
+    await checkKubelet(Object.values(confirmed.controlPlane.manifests), context);
   const screen = { ...continuingScreen(call, decision, journal, rebuildSteps(member, confirmed, request, journal.done)), warnings };
   const lost = await ask(call, screen, { what: `continue the recovery on ${member.name}`, clusters, undeclared, isResumed: true });
   if (!Array.isArray(lost)) return lost;
@@ -101,19 +112,24 @@ async function finish(call: Call, journal: RebuildJournal, screen: Screen, reque
     journal,
     rebuildSteps(member, journal.rebuild, request, journal.done),
   );
-  progress({ step: 'endpoint', message: "checking the cluster's endpoint" });
+  const { clusterId, revision } = journal.restoreRecord!;
+  progress({ step: 'endpoint', message: "checking the cluster's endpoint, the kubelet and the nodes" });
+  const oldHosts = othersOf(journal.rebuild.clusters).map(({ name }) => name);
+  const isAwaited = (node: string): boolean => journal.moved === undefined && !oldHosts.includes(node);
+  const health = hasApiServer(member) ? await checkHealth(member, { revision: BigInt(revision), isAwaited }, signal) : undefined;
   const checked = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
   const endpoint = checked instanceof Error ? undefined : checked;
   const unchecked = checked instanceof Error ? [`cannot check the cluster's endpoint: ${checked.message}`] : [];
   const kept = await listOldData(journal);
-  const { clusterId, revision } = journal.restoreRecord!;
+  const overdue = overdueNodesOf(journal, health);
   return resultOf(
     call,
     screen,
     { ...outcome, warnings: [...outcome.warnings, ...unchecked] },
     {
       summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-      ...stepsAfterRebuild(journal, { endpoint, flags: request.flags }),
+      details: healthText(health, overdue),
+      ...stepsAfterRebuild(journal, { endpoint, health, flags: request.flags }),
       kept,
       cleanUp: cleanUpSteps(journal, kept),
       isPartial: journal.owesStores === true,
@@ -122,6 +138,7 @@ async function finish(call: Call, journal: RebuildJournal, screen: Screen, reque
         revision,
         oldData: kept,
         endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
+        kubernetes: healthJson(health, overdue.length === 0 ? undefined : evictionTimeOf(journal, health)),
       },
     },
   );

@@ -6,7 +6,7 @@ import { ERRORS, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
-import { connectionIn, hasKubeadm, isControlPlaneUnusable, readNewHostMember } from '../../recover/control-plane.ts';
+import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../../recover/control-plane.ts';
 import { hasStoppedHost, isUnfinished } from '../../recover/decide/progress.ts';
 import {
   chooseInstance,
@@ -88,7 +88,7 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | u
   if (settings === undefined || (isAmbiguous && backups.catalog === undefined))
     throw usageError('the configuration does not show which cluster to recover', 'choose one with --cluster');
   const all = await listInstances(signal);
-  const instance = await chooseInstance(
+  const chosen = await chooseInstance(
     all,
     {
       name: options.member,
@@ -99,6 +99,7 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | u
     signal,
   );
   const mayRebuild = options.join === undefined && options.platform?.toLowerCase() !== 'systemd';
+  const instance = chosen !== undefined && mayRebuild && (await isLeftover(chosen, signal)) ? undefined : chosen;
   const newHost = instance === undefined && mayRebuild && (await hasKubeadm()) ? await readNewHostMember() : undefined;
   if (newHost === undefined) await refuseMaskedUnit(instance, signal);
   if (instance !== undefined && !isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
@@ -133,16 +134,26 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | u
   const run = async (): Promise<CommandResult> => {
     const journal = await readJournal(own);
     const found = instance === undefined ? newHost! : await readLocalMember(instance, { all, connection }, signal);
-    // Units that stopped together with etcd are no longer active.
-    const member = isUnfinished(journal) && found.dependents.length === 0 ? { ...found, dependents: journal!.member.dependents } : found;
+    // Units that an unfinished run has stopped are no longer active, and a script no longer shows its flags.
+    const held = isUnfinished(journal) ? journal!.member : found;
+    const units = [...new Set([...(held.units ?? []), ...(found.units ?? [])])];
+    const member = { ...found, units, dependents: found.dependents.length === 0 ? held.dependents : found.dependents };
     const controlPlane = needsControlPlane ? (own === newHost ? 'new' : 'unusable') : undefined;
     return decideAndRun({ invocation, context: recovering, member, journal }, { instance, controlPlane }).catch(async (error: unknown) => {
       const stopping = hasStoppedHost(journal) ? journal : undefined;
+      if (needsControlPlane && member.hasData && stopping === undefined) refuseWithoutReset(error, member.dataDir);
       if (error instanceof HostStateError || (!signal.aborted && stopping === undefined)) throw error;
       throw await withHostState(signal.aborted ? signal.reason : error, member, stopping, false);
     });
   };
   return options.dryRun === true ? run() : withHostLock(own, run);
+}
+
+/** An operator who cannot go on with a broken control plane tends to reset the node. */
+function refuseWithoutReset(error: unknown, dataDir: string): void {
+  if (!(error instanceof WardenError) || error.code !== 'refused') return;
+  const warning = `Do not reset this node: kubeadm would delete ${dataDir}, which may have the newest data. Copy that directory first`;
+  throw refused(error.message, [error.hint, warning].filter(Boolean).join('. '));
 }
 
 async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {

@@ -2,11 +2,13 @@
 import { basename, join } from 'node:path';
 import { givenSettings, type UsedSettings, valueOf } from '../settings.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
-import { viewThrough, WHOLE_HOST } from './files.ts';
+import { readText, viewThrough, WHOLE_HOST } from './files.ts';
 import { tlsFilesOf } from './launch.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './pods.ts';
+import { listProcesses } from './processes.ts';
 import type { EtcdInstance, FileView } from './types.ts';
-import { readUnitFiles } from './unit-files.ts';
+import { listCandidateUnits } from './unit-files.ts';
+import { readUnitCommand } from './units.ts';
 
 /** The API server is a static pod of this host. */
 export interface LocalApiServer {
@@ -34,6 +36,40 @@ export async function findLocalApiServer(
   return { usesThisEtcd: await reachesCluster(servers, { instances, own, urls }, root), uses: servers.join(', ') };
 }
 
+const COMPONENTS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
+
+/** Returns the command of the control-plane binary that a unit runs, or an empty list. A script's flags show only in its process. */
+export async function readComponentCommand(unit: string, signal: AbortSignal, root = '/'): Promise<readonly string[]> {
+  const written = await readUnitCommand(unit, root);
+  const at = written.findIndex((arg) => COMPONENTS.includes(basename(arg)));
+  if (at >= 0 && written.length > at + 1) return written.slice(at);
+  // The unit of a kubelet or a container runtime can contain the processes of pods.
+  if (at < 0 && !/api-?server|controller-manager|scheduler/.test(unit)) return [];
+  for (const { pid, argv } of await listProcesses(root, signal)) {
+    const cgroup = COMPONENTS.includes(basename(argv[0] ?? '')) ? await readText(join(root, `proc/${pid}/cgroup`)) : undefined;
+    if (cgroup?.includes(`/${unit}\n`) === true) return argv;
+  }
+  return COMPONENTS.filter((name) => unit === `${name}.service`);
+}
+
+/** Returns the units of the API servers that use this etcd, and then those of the controller manager and the scheduler. */
+export async function listControlPlaneUnits(
+  instances: readonly EtcdInstance[],
+  own: EtcdInstance,
+  urls: readonly string[],
+  signal: AbortSignal,
+  root = '/',
+): Promise<string[]> {
+  const [servers, controllers]: [string[], string[]] = [[], []];
+  for (const unit of (await listCandidateUnits(root, 'kube')).filter((name) => !name.endsWith('@.service'))) {
+    const argv = await readComponentCommand(unit, signal, root);
+    const used = etcdServersOf({ settings: givenSettings(argv, []) });
+    if (await reachesCluster(used, { instances, own: [own], urls }, root)) servers.push(unit);
+    else if (argv.length > 0 && basename(argv[0]!) !== 'kube-apiserver') controllers.push(unit);
+  }
+  return servers.length === 0 ? [] : [...servers, ...controllers];
+}
+
 export type TlsFile = readonly [flag: string, path: string];
 
 const CERTIFICATE_FLAGS = [
@@ -53,7 +89,7 @@ export async function readApiServerCertificates(
   urls: readonly string[],
   root = '/',
 ): Promise<TlsFile[]> {
-  const argv = (await readUnitFiles('kube-apiserver.service', root))?.service.argv ?? [];
+  const argv = await readUnitCommand('kube-apiserver.service', root);
   const unit = { settings: givenSettings(argv, []), view: viewThrough([WHOLE_HOST], undefined, root) };
   // RKE2 and k3s keep the API server's certificate next to those of etcd.
   const files = own.flatMap(({ platform, effective }): TlsFile[] => {
@@ -95,7 +131,7 @@ async function readApiServerPods(root: string): Promise<ApiServer[]> {
   );
 }
 
-function etcdServersOf(used: ApiServer): string[] {
+function etcdServersOf(used: Pick<ApiServer, 'settings'>): string[] {
   // An override has the form GROUP/RESOURCE#URL;URL.
   const overrides = (valueOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
   return [...(valueOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');

@@ -40,10 +40,10 @@ const UNIT_DIRECTORIES = [
 ];
 
 /**
- * Returns the services that mention etcd in their name or their files, such as `etcd.service`. A template such as
+ * Returns the services that mention a word in their name or their files, such as `etcd.service`. A template such as
  * `etcd@.service` is returned with those of its instances that are enabled or have a drop-in.
  */
-export async function listCandidateUnits(root: string): Promise<string[]> {
+export async function listCandidateUnits(root: string, word = 'etcd'): Promise<string[]> {
   const found = new Set<string>();
   const instances = new Set<string>();
   for (const directory of UNIT_DIRECTORIES.map((path) => join(root, path)))
@@ -54,7 +54,8 @@ export async function listCandidateUnits(root: string): Promise<string[]> {
       for (const each of [name, ...inside]) if (/@.+\.service$/.test(each)) instances.add(each);
       if (!name.endsWith('.service')) continue;
       const files = name === entry ? [path] : inside.map((file) => join(path, file));
-      if ((name.includes('etcd') || files.some(mentionsEtcd)) && !(name === entry && (await isAlias(path)))) found.add(name);
+      const isMentioned = name.includes(word) || files.some((file) => mentions(file, word));
+      if (isMentioned && !(name === entry && (await isAlias(path)))) found.add(name);
     }
   return [...new Set([...found, ...[...instances].filter((name) => found.has(templateOf(name)))])].toSorted();
 }
@@ -68,10 +69,10 @@ function listSync(directory: string): string[] {
   }
 }
 
-function mentionsEtcd(path: string): boolean {
+function mentions(path: string, word: string): boolean {
   try {
     const stats = statSync(path);
-    return stats.isFile() && stats.size <= MAX_FILE_BYTES && readFileSync(path).includes('etcd');
+    return stats.isFile() && stats.size <= MAX_FILE_BYTES && readFileSync(path).includes(word);
   } catch {
     return false;
   }

@@ -72,6 +72,12 @@ export async function readUnit(
   };
 }
 
+/** Returns the command of any unit as its files define it, with its environment variables expanded. */
+export async function readUnitCommand(unit: string, root: string): Promise<readonly string[]> {
+  const written = await readUnitFiles(unit, root);
+  return written === undefined ? [] : (await readCommand(written.service, undefined, root)).argv;
+}
+
 function commandOf({ argv, expands }: Service): Pick<Service, 'argv' | 'expands'> {
   return { argv, expands };
 }

@@ -48,10 +48,14 @@ export async function waitUntilServing(service: EtcdService, url: string, findFa
   while (!(await isServing(url, signal))) {
     const failure = await findFailure(signal);
     if (failure !== undefined) throw failure;
-    if (performance.now() > deadlineMs)
+    if (performance.now() > deadlineMs) {
+      // Only a static pod can lack a log.
+      const hasLog = (await service.readLog(signal)).length > 0;
+      const log = hasLog ? `read its log with \`${service.commands.log}\`` : 'it has not started: read `journalctl -u kubelet`';
       throw new WardenError('timeout', `${service.name} does not respond at ${url} after ${formatDurationShort(START_TIMEOUT_MS)}`, {
-        hint: `read its log with \`${service.commands.log}\`, then run the same command again`,
+        hint: `${log}, then run the same command again`,
       });
+    }
     await wait(POLL_MS, signal);
   }
 }

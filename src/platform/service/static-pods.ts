@@ -28,7 +28,7 @@ export { heldPathOf, manifestOf };
 export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** Without etcd, an API server would drain its requests for over a minute. It keeps no state. */
-const CONTROL_PLANE_GRACE_MS = 2_000;
+export const CONTROL_PLANE_GRACE_MS = 2_000;
 /** etcd hands over its leadership first. Its WAL makes a kill safe. */
 const ETCD_GRACE_MS = 10_000;
 /** The container runtime may still be starting a container for the stopped kubelet. */
@@ -144,7 +144,20 @@ export async function startPods(pods: readonly string[], signal: AbortSignal): P
   if (await hasKubeletUnit(pods, signal)) await controlKubelet('start', signal);
 }
 
-/** Ends only processes in the host's network that have the identifying flag of their manifest. */
+/** Returns the containers of these pods of kubeadm that still run in the host's network, although their manifest is gone. */
+export async function listLeftovers(pods: readonly string[], signal: AbortSignal): Promise<{ pod: string; pid: number }[]> {
+  const found: { pod: string; pid: number }[] = [];
+  for (const { pid, argv } of await listProcesses('/', signal)) {
+    const pod = basename(argv[0] ?? '');
+    if (!pods.includes(pod) || !argv.some((arg) => arg.includes(`=${dirname(MANIFESTS)}/`))) continue;
+    // A unit can have the same command, but it sees the host's files.
+    const isContainer = !(await isSameFile('/', `/proc/${pid}/root/usr`, '/usr'));
+    if (isContainer && (await isInOwnNetwork(pid, '/')) && (await locateManifest(pod)) === undefined) found.push({ pod, pid });
+  }
+  return found;
+}
+
+/** Ends only processes in the host's network that have the identifying flag of their manifest, and leftovers. */
 export async function stopControlPlane(pods: readonly string[], signal: AbortSignal): Promise<void> {
   const identify = (pod: string, argv: readonly string[]): string | undefined =>
     basename(argv[0] ?? '') === pod
@@ -159,7 +172,7 @@ export async function stopControlPlane(pods: readonly string[], signal: AbortSig
   const findPids = async (): Promise<number[]> => {
     const found = (await listProcesses('/', signal)).filter(({ argv }) => pods.some((pod) => wanted.has(identify(pod, argv) ?? '')));
     const isOwn = await Promise.all(found.map(({ pid }) => isInOwnNetwork(pid, '/')));
-    return found.filter((_, index) => isOwn[index]).map(({ pid }) => pid);
+    return [...found.filter((_, index) => isOwn[index]), ...(await listLeftovers(pods, signal))].map(({ pid }) => pid);
   };
   await stopPods(pods, findPids, CONTROL_PLANE_GRACE_MS, signal);
 }

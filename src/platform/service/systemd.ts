@@ -54,7 +54,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
   async function hold(signal: AbortSignal): Promise<void> {
     // Those who need the hold check beforehand that it can be written.
     if (!(await isChangeable(signal)) || (await findWriteObstacle(UNIT_DIRECTORY)) !== undefined) return;
-    const comment = '# etcd-warden keeps etcd stopped. Run its interrupted command again: `recover` or `member replace`.';
+    const comment = '# etcd-warden keeps this unit stopped. Run its interrupted command again: `recover` or `member replace`.';
     await writeEdit({ path: holdPath, text: `${comment}\n[Unit]\nAssertPathExists=!${holdPath.replaceAll('%', '%%')}\n` }, signal);
     await reload(signal);
   }

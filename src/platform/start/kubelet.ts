@@ -1,19 +1,53 @@
 /** Reads whether a static pod could start, now and after a reboot. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { readText } from '../instances/files.ts';
+import { join } from 'node:path';
+import { listNames, readText } from '../instances/files.ts';
+import { readUnitFiles } from '../instances/unit-files.ts';
+import { withoutComments } from '../instances/unit-syntax.ts';
 import { runTool } from './tools.ts';
 import type { KubeletFacts } from './types.ts';
 
 /** In the order of their precedence. */
-const SETTINGS = ['kubeadm-flags.env', 'instance-config.yaml', 'config.yaml'].map((name) => `/var/lib/kubelet/${name}`);
+const SETTINGS = [
+  '/etc/default/kubelet',
+  '/etc/sysconfig/kubelet',
+  ...['kubeadm-flags.env', 'instance-config.yaml', 'config.yaml'].map((name) => `/var/lib/kubelet/${name}`),
+];
 
-/** Call this only on the host itself: a container has no socket of the runtime. */
-export async function readKubeletFacts(signal: AbortSignal): Promise<KubeletFacts> {
-  const settings = await Promise.all(SETTINGS.map(readText));
-  const path = /(?:container-runtime-endpoint|containerRuntimeEndpoint)\W+?unix:\/\/([^\s"']+)/.exec(settings.join('\n'))?.[1];
+/**
+ * Call this only on the host itself: a container has no socket of the runtime.
+ * @param planned the texts that will replace files, by path
+ */
+export async function readKubeletFacts(
+  signal: AbortSignal,
+  planned: ReadonlyMap<string, string> = new Map(),
+  root = '/',
+): Promise<KubeletFacts> {
+  const settings = await readSettings(planned, root);
+  const socket = /(?:container-runtime-endpoint|containerRuntimeEndpoint)\W+?unix:\/\/([^\s"']+)/.exec(settings)?.[1];
   const { stdout } = await runTool(['systemctl', 'is-enabled', 'kubelet'], signal);
-  return { isDisabled: stdout.trim() === 'disabled', deadRuntime: path !== undefined && (await isDead(path)) ? path : undefined };
+  // The first line is a header.
+  const hasSwap = ((await readText(join(root, 'proc/swaps'))) ?? '').trim().includes('\n');
+  return {
+    isDisabled: stdout.trim() === 'disabled',
+    socket,
+    deadRuntime: socket !== undefined && (await isDead(socket)) ? socket : undefined,
+    refusesSwap: hasSwap && /\bKubeletConfiguration\b/.test(settings) && !/fail-?swap-?on\W+(?:false|f|0|no|off)\b/i.test(settings),
+  };
+}
+
+/** Returns the text of the kubelet's unit, of the files that it names, and of those that kubeadm writes. */
+async function readSettings(planned: ReadonlyMap<string, string>, root: string): Promise<string> {
+  const read = async (paths: readonly string[]): Promise<string[]> =>
+    Promise.all(paths.map(async (path) => withoutComments(planned.get(path) ?? (await readText(join(root, path))) ?? '')));
+  const unit = await readUnitFiles('kubelet.service', root);
+  const environmentFiles = unit?.service.environmentFiles.map((path) => path.replace(/^-/, '')) ?? [];
+  const text = [...(unit?.files.map((file) => file.text) ?? []), ...(await read([...environmentFiles, ...SETTINGS]))].join('\n');
+  const named: string[] = [];
+  for (const [, path = ''] of text.matchAll(/--config(?:-dir)?[= ]([^\s"']+)/g))
+    named.push(path, ...(await listNames(join(root, path))).map((name) => join(path, name)));
+  return [text, ...(await read(named))].join('\n');
 }
 
 /** A Unix socket accepts or refuses at once. */

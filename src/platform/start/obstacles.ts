@@ -87,9 +87,11 @@ function unitObstacles({ service, directories }: StartFacts): Found[] {
   ];
 }
 
-function kubeletObstacles({ kubelet }: StartFacts): Found[] {
-  const { isDisabled = false, deadRuntime } = kubelet ?? {};
+export function kubeletObstacles({ kubelet }: Pick<StartFacts, 'kubelet'>): Found[] {
+  const { isDisabled = false, deadRuntime, refusesSwap = false } = kubelet ?? {};
   return [
+    refusesSwap &&
+      obstacle('swap-on', 'swap is on, so the kubelet would not start', `${run('swapoff', '-a')}, and remove the swap from /etc/fstab`),
     deadRuntime !== undefined && obstacle('runtime-down', `the container runtime does not listen at ${deadRuntime}`, 'start it'),
     isDisabled && obstacle('unit-disabled', 'the kubelet does not start after a reboot', run('systemctl', 'enable', 'kubelet'), 'boot'),
   ];

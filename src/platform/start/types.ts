@@ -53,8 +53,12 @@ export interface UnitFacts {
 
 export interface KubeletFacts {
   readonly isDisabled: boolean;
-  /** The socket of its container runtime, if nothing listens there. */
+  /** The path of its container runtime's socket, if its settings name one. */
+  readonly socket?: string | undefined;
+  /** That socket, if nothing listens there. */
   readonly deadRuntime: string | undefined;
+  /** Swap is on, and `failSwapOn` is not turned off. */
+  readonly refusesSwap?: boolean;
 }
 
 export interface BinaryFacts {
@@ -121,6 +125,7 @@ export type StartObstacleCode =
   | 'unit-path-missing'
   | 'unit-disabled'
   | 'runtime-down'
+  | 'swap-on'
   | 'binary-unusable'
   | 'flag-unknown'
   | 'flag-conflict'

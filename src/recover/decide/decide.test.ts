@@ -402,6 +402,20 @@ describe('the order of the steps', () => {
     expect(joinOrder(kubeadm).join(' ')).toBe('stop-clients stop-etcd wait join start-clients restart-kubelet');
   });
 
+  test('treats the units of a control plane like its static pods, and starts them after an undo even without old data', () => {
+    const binaries = { hasData: true, pods: [], units: ['kube-apiserver.service'], dependents: [] };
+    expect(rebuildOrder(binaries, rebuildRun().rebuild)).toEqual(rebuildOrder(kubeadm, rebuildRun().rebuild));
+    expect(joinOrder(binaries)).toEqual(joinOrder(kubeadm));
+    expect(undoOrder({ ...binaries, hasData: false }, rebuildRun())).toEqual(undoOrder(kubeadm, rebuildRun()));
+  });
+
+  test('stops something on a new host only if pods are left over', () => {
+    const orderWith = (leftovers: string[]) =>
+      rebuildOrder(kubeadm, { ...rebuildRun().rebuild, controlPlane: { isNewHost: true, leftovers } });
+    expect(orderWith([]).slice(1, 2)).toEqual(['control-plane']);
+    expect(orderWith(['kube-apiserver']).slice(1, 4)).toEqual(['stop-clients', 'stop-etcd', 'control-plane']);
+  });
+
   test('undoes nothing of a run that changed nothing, and withdraws only what was announced', () => {
     expect(undoOrder(kubeadm, rebuildRun(UNCHANGED))).toEqual([]);
     expect(undoOrder(kubeadm, rebuildRun())).not.toContain('undo-withdraw');

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { findUndeclared, mustBeDeclared, resolveLost } from './members.ts';
+import { findUndeclared, lostHostsOf, mustBeDeclared, resolveLost } from './members.ts';
 import { hasNewerLog } from './newer-data.ts';
 import type { OldCluster, OldMember } from './types.ts';
 
@@ -42,6 +42,12 @@ describe('the members that have to be declared off', () => {
     expect(findUndeclared(needed, needed)).toBeUndefined();
     expect(findUndeclared(needed, needed.slice(1))).toMatchObject({ code: 'refused', hint: expect.stringContaining('--lost n2,n3') });
   });
+});
+
+test('a host is lost if it does not respond, was declared off, or is listed only by the source', () => {
+  const clusters = [clusterOf('self', 'responds', 'stopped', 'stopped', 'unknown', 'unknown')];
+  const rebuild = { clusters, running: ['n6'], lost: ['n4'], sourceHosts: ['10.0.0.2', '10.0.0.9'] };
+  expect(lostHostsOf(rebuild)).toEqual(['10.0.0.4', '10.0.0.5', '10.0.0.9']);
 });
 
 describe('--lost', () => {

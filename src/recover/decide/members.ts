@@ -5,7 +5,7 @@ import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
-import type { Observation, OldCluster, OldMember, Read } from './types.ts';
+import type { ConfirmedRebuild, Observation, OldCluster, OldMember, Read } from './types.ts';
 
 export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
   return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
@@ -122,4 +122,16 @@ export function findUndeclared(needed: readonly OldMember[], declared: readonly 
     `${names.join(', ')} cannot be reached, but could have a quorum without this host${missing.length < needed.length ? `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost` : ''}`,
     `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}${needed.some(({ state }) => state === 'stopped') ? '. For a member that `recover --join` has stopped, add its --survivor value instead' : ''}`,
   );
+}
+
+export type Absences = Pick<ConfirmedRebuild, 'clusters' | 'running' | 'lost' | 'sourceHosts'>;
+
+/** Returns the hosts of the old members that were declared off, or do not respond. They can include the address of this host. */
+export function lostHostsOf({ clusters, running, lost, sourceHosts = [] }: Absences): string[] {
+  const hostsOf = (members: readonly OldMember[]): string[] => members.flatMap(({ peerUrls }) => peerUrls.map(hostOf));
+  const others = othersOf(clusters);
+  // A stopped member may be waiting in `--join`.
+  const mayJoin = ({ name, state }: OldMember): boolean => running.includes(name) || (state === 'stopped' && !lost.includes(name));
+  const present = hostsOf(others.filter((each) => isRunning(each) || mayJoin(each)));
+  return [...hostsOf(others), ...sourceHosts].filter((host) => !present.includes(host));
 }

@@ -6,6 +6,7 @@ import type { ConfirmedRebuild, PastRun } from './types.ts';
 export interface HostShape {
   readonly hasData: boolean;
   readonly pods: readonly string[];
+  readonly units?: readonly string[];
   readonly dependents: readonly string[];
 }
 
@@ -21,10 +22,10 @@ export type UndoStepName = `undo-${Stop | 'leave' | 'restore' | 'withdraw' | 'st
 export const STORE_STEPS = ['publish', 'backup'] as const;
 
 export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<ConfirmedRebuild, 'lost'>): RebuildStepName[] {
-  const stops = controlPlane?.isNewHost !== true;
+  const stops = controlPlane?.isNewHost !== true || (controlPlane.leftovers ?? []).length > 0;
   return [
     ...only(othersOf(clusters).length > 0, WAITING_STEP),
-    ...only(stops && host.pods.length > 0, 'stop-clients'),
+    ...only(stops && hasControlPlane(host), 'stop-clients'),
     ...only(stops, 'stop-etcd'),
     ...only(controlPlane !== undefined, 'control-plane'),
     'restore',
@@ -33,7 +34,7 @@ export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<C
     'start-etcd',
     ...only(hasClients(host), 'start-clients'),
     RECORD_STEP,
-    ...only(host.pods.includes('kube-apiserver'), 'restart-kubelet'),
+    ...only(hasApiServer(host), 'restart-kubelet'),
     ...only(controlPlane !== undefined, 'register-node'),
     ...STORE_STEPS,
   ];
@@ -41,12 +42,12 @@ export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<C
 
 export function joinOrder(host: HostShape): JoinStepName[] {
   return [
-    ...only(host.pods.length > 0, 'stop-clients'),
+    ...only(hasControlPlane(host), 'stop-clients'),
     'stop-etcd',
     'wait',
     'join',
     ...only(hasClients(host), 'start-clients'),
-    ...only(host.pods.includes('kube-apiserver'), 'restart-kubelet'),
+    ...only(hasApiServer(host), 'restart-kubelet'),
   ];
 }
 
@@ -54,7 +55,7 @@ export function joinOrder(host: HostShape): JoinStepName[] {
 export function takeBackOrder(host: HostShape, run: PastRun): UndoStepName[] {
   const isAnnounced = run.mode === 'rebuild' && (run.claimSerial !== undefined || run.mayHaveServed === true);
   return [
-    ...only(host.pods.length > 0, 'undo-stop-clients'),
+    ...only(hasControlPlane(host), 'undo-stop-clients'),
     ...only(run.mode === 'join' && run.successor !== undefined, 'undo-leave'),
     'undo-stop-etcd',
     'undo-restore',
@@ -66,15 +67,22 @@ export function takeBackOrder(host: HostShape, run: PastRun): UndoStepName[] {
 export function undoOrder(host: HostShape, run: PastRun): UndoStepName[] {
   if (!hasChangedHost(run)) return [];
   const starts = run.mode === 'join' || run.rebuild.controlPlane?.isNewHost !== true;
-  return [
-    ...takeBackOrder(host, run),
-    ...only(starts, 'undo-start-etcd'),
-    ...only(starts && host.hasData && hasClients(host), 'undo-start-clients'),
-  ];
+  // These had no old member to depend on. The API server of a unit usually has the other members too.
+  const unbound = [...(host.units ?? []), ...((run.mode === 'rebuild' ? run.rebuild.controlPlane?.leftovers : undefined) ?? [])];
+  const startsClients = (starts && host.hasData && hasClients(host)) || unbound.length > 0;
+  return [...takeBackOrder(host, run), ...only(starts, 'undo-start-etcd'), ...only(startsClients, 'undo-start-clients')];
 }
 
-function hasClients({ pods, dependents }: HostShape): boolean {
-  return pods.length + dependents.length > 0;
+export function hasApiServer({ pods, units = [] }: HostShape): boolean {
+  return pods.includes('kube-apiserver') || units.length > 0;
+}
+
+export function hasControlPlane({ pods, units = [] }: HostShape): boolean {
+  return pods.length + units.length > 0;
+}
+
+function hasClients(host: HostShape): boolean {
+  return hasControlPlane(host) || host.dependents.length > 0;
 }
 
 function only<const Name>(isNeeded: boolean, name: Name): Name[] {

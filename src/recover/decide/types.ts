@@ -92,7 +92,9 @@ export interface ConfirmedRebuild {
   running: readonly string[];
   /** The IDs of the members that `--join` had stopped before. */
   readonly survivors?: readonly string[];
-  readonly controlPlane?: { readonly isNewHost: boolean } | undefined;
+  /** The hosts of the members that the source lists, which may have left the cluster since. */
+  readonly sourceHosts?: readonly string[];
+  readonly controlPlane?: { readonly isNewHost: boolean; readonly leftovers?: readonly string[] } | undefined;
 }
 
 export interface Joining {

@@ -39,7 +39,7 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
   return new Refusal(
     'successor-in-use',
     `the new cluster has ${running.length === 1 ? 'another running member' : 'other running members'}: ${running.map(({ name }) => name).join(', ')}`,
-    `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`member remove\` or \`kubeadm reset\``,
+    `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`etcd-warden member remove\``,
   );
 }
 

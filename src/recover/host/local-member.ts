@@ -6,14 +6,15 @@ import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { hasData } from '../../local-data/data-dir.ts';
 import { exists } from '../../local-data/files.ts';
-import { findLocalApiServer } from '../../platform/instances/api-server.ts';
+import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
 import { isInOwnNetwork } from '../../platform/instances/endpoints.ts';
-import { isSameFile } from '../../platform/instances/files.ts';
+import { isSameFile, readText } from '../../platform/instances/files.ts';
 import { describeInstance } from '../../platform/instances/list.ts';
 import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { isSet } from '../../platform/settings.ts';
+import { isMeantToRun } from '../../platform/service/control-plane-units.ts';
+import { isSet, valueOf } from '../../platform/settings.ts';
 import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
@@ -26,10 +27,11 @@ import { command } from '../../util/quote.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import { readJournal } from '../journal.ts';
+import { checkKubelet } from '../kubeadm/preflight.ts';
 import { rehearseHandshake } from './handshake.ts';
 import { serviceOf } from './service.ts';
 import { CONTROL_PLANE, findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
-import { listDependents, readUnitUser } from '../../platform/service/systemd.ts';
+import { listDependents, readUnitUser, unitService } from '../../platform/service/systemd.ts';
 import type { LocalMember } from './types.ts';
 
 export interface MemberChoice extends WantedCluster {
@@ -139,6 +141,11 @@ export async function readLocalMember(
   const localUrl = connection?.endpoints[0] ?? advertised ?? next.clientUrls[0]!;
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
   const manifests = await Promise.all(CONTROL_PLANE.map(locateManifest));
+  // An API server may list only the other members.
+  const memberUrls = (valueOf(next, 'initial-cluster')?.match(/https?:[^,]+/g) ?? []).map((url) => withHostOf(url, localUrl));
+  const urls = [...next.clientUrls, ...memberUrls.filter((url) => !isLoopback(parseEndpoint(url, false)))];
+  const units = await listUnitsToRestart(await listControlPlaneUnits(all, instance, urls, signal), signal);
+  const dependents = await Promise.all([...(platform === 'systemd' ? [unit] : []), ...units].map((each) => listDependents(each, signal)));
   return {
     platform,
     label,
@@ -155,8 +162,15 @@ export async function readLocalMember(
     ignoresCommonName: !localUrl.startsWith('https:') || !isSet(next, 'client-cert-auth'),
     identity,
     pods: hasApiServer ? CONTROL_PLANE.filter((_, index) => manifests[index] !== undefined) : [],
-    dependents: platform === 'systemd' ? await listDependents(unit, signal) : [],
+    units,
+    dependents: [...new Set(dependents.flat())].filter((each) => !units.includes(each)),
   };
+}
+
+/** An API server that is switched off has no controllers that use it. */
+async function listUnitsToRestart(units: readonly string[], signal: AbortSignal): Promise<string[]> {
+  const isWanted = await Promise.all(units.map((unit) => isMeantToRun(unit, signal)));
+  return isWanted[0] === true ? units.filter((_, index) => isWanted[index]) : [];
 }
 
 /** Returns the second URL with the host of the first. Members of a cluster nearly always use the same scheme and port. */
@@ -189,17 +203,20 @@ const API_SERVER_CERTIFICATES = ['apiserver', 'apiserver-etcd-client'].map((name
 export async function checkHost(
   member: LocalMember,
   { joins, databaseBytes = 0, sightings = [], isResumed = false }: HostCheck,
-  { cluster, signal, now }: Pick<RecoverContext, 'cluster' | 'signal' | 'now'>,
+  { cluster, signal, now, progress }: Pick<RecoverContext, 'cluster' | 'signal' | 'now' | 'progress'>,
 ): Promise<string[]> {
   const service = serviceOf(member);
-  const obstacle = (await service.findObstacle(signal)) ?? (await findPodsObstacle(member.pods, signal));
+  const services = [service, ...(member.units ?? []).map((unit) => unitService(unit))];
+  const unstoppable = await Promise.all(services.map((each) => each.findObstacle(signal)));
+  const obstacle = unstoppable.find(Boolean) ?? (await findPodsObstacle(member.pods, signal));
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, or follow `etcd-warden restore --latest --plan`');
   const facts = await readStartFacts({ ...member, next: await service.readLaunch(signal) }, now(), signal);
   const clients = await Promise.all(
     (member.pods.length === 0 ? [] : API_SERVER_CERTIFICATES).map((path) => readTlsFile('cert-file', path)),
   );
   const tlsFiles = [...facts.tlsFiles, ...clients.filter((each) => each !== undefined)];
-  const kubelet = member.platform === 'kubeadm' ? await readKubeletFacts(signal) : undefined;
+  const pods = [...(member.platform === 'kubeadm' ? [member.unit] : []), ...member.pods];
+  const kubelet = pods.length > 0 ? await readKubeletFacts(signal) : undefined;
   const found = findStartObstacles({ ...facts, tlsFiles, kubelet }, isResumed ? undefined : { databaseBytes, joins })
     // A symlink dangles while its target is being replaced.
     .filter(({ code }) => !REMOVED.includes(code) && !(isResumed && code === 'link-dangling'));
@@ -215,6 +232,8 @@ export async function checkHost(
   refuseOlderBinary(member, facts.binary?.version, sightings);
   // A member that joins is reached at its advertised address, like the one that it joins.
   await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
+  const manifests = await Promise.all(pods.map(async (pod) => (await readText((await locateManifest(pod)) ?? '')) ?? ''));
+  if (pods.length > 0) await checkKubelet(manifests, { signal, progress });
   return found.map(({ message, hint }) => `${message}: ${hint}`);
 }
 

@@ -1,6 +1,7 @@
 /** Controls etcd and its clients on this host, whichever platform runs them. */
 import { WardenError } from '../../errors.ts';
 import type { LocalService } from '../../member/replace/local/service-manager.ts';
+import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
 import { runCommand } from '../../platform/service/run-command.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';
@@ -70,11 +71,13 @@ export async function tryStart(member: LocalMember, signal: AbortSignal): Promis
 }
 
 /** The dependents of a unit stop with it. */
-export async function stopClients({ pods }: LocalMember, signal: AbortSignal): Promise<void> {
+export async function stopClients({ pods, units = [] }: LocalMember, signal: AbortSignal): Promise<void> {
+  if (units.length > 0) await stopUnits(units, signal);
   if (pods.length > 0) await stopControlPlane(pods, signal);
 }
 
-export async function startClients({ pods, dependents }: LocalMember, signal: AbortSignal): Promise<void> {
+export async function startClients({ pods, units = [], dependents }: LocalMember, signal: AbortSignal): Promise<void> {
+  await startUnits(units, signal);
   if (pods.length > 0) await startPods(pods, signal);
   if (dependents.length > 0) await runCommand('systemctl', ['start', '--no-block', ...dependents], signal);
 }

@@ -3,7 +3,10 @@ import { basename } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
+import { readComponentCommand } from '../../platform/instances/api-server.ts';
 import { commandOf, parsePod, readManifestFiles } from '../../platform/instances/pods.ts';
+import { isServing } from '../../platform/service/start.ts';
+import { unitService } from '../../platform/service/systemd.ts';
 import { givenSettings, parseYaml, valueOf } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { wait } from '../../util/waiting.ts';
@@ -21,6 +24,8 @@ import {
 
 export const DEFAULT_PORT = 6443;
 const POLL_INTERVAL_MS = 250;
+const UNIT_TIMEOUT_MS = 60_000;
+const DEFAULT_TOLERATION_SECONDS = 300;
 /** Round robin over up to seven API servers shows each of them. */
 const ENDPOINT_PROBES = 8;
 
@@ -30,6 +35,9 @@ export interface ApiServerManifest {
   readonly port: number;
   /** A URL that can only reach this host. The advertised address may be a virtual one. */
   readonly localUrl: string;
+  /** The URL for clients. */
+  readonly url: string;
+  readonly tolerationSeconds: number;
 }
 
 export interface EndpointCheck {
@@ -57,19 +65,27 @@ export async function readApiServerManifest(root = '/'): Promise<ApiServerManife
   const text = (await readManifestFiles(root)).find(({ manifest }) => basename(manifest) === 'kube-apiserver.yaml')?.text;
   const commands = (await parsePod(text ?? '')).containers.map((container) => commandOf(container).argv);
   const argv = commands.find(([binary = '']) => basename(binary) === 'kube-apiserver') ?? commands[0];
-  if (argv === undefined) return undefined;
+  return argv && describeApiServer(argv);
+}
+
+function describeApiServer(argv: readonly string[]): ApiServerManifest {
   const flag = (name: string): string => valueOf({ settings: givenSettings(argv, []) }, name) ?? '';
   const port = Number(flag('secure-port')) || DEFAULT_PORT;
   const bound = flag('bind-address');
-  return { address: flag('advertise-address'), port, localUrl: urlOf(['', '0.0.0.0', '::'].includes(bound) ? '127.0.0.1' : bound, port) };
+  const [address, local] = [flag('advertise-address'), ['', '0.0.0.0', '::'].includes(bound) ? '127.0.0.1' : bound];
+  const tolerationSeconds = Number(flag('default-unreachable-toleration-seconds') || DEFAULT_TOLERATION_SECONDS);
+  return { address, port, localUrl: urlOf(local, port), url: urlOf(address || local, port), tolerationSeconds };
 }
 
+type LocalConnection = Connection & { readonly via: string; readonly manifest: ApiServerManifest };
+
 /** Returns the administrator's connection to this host's API server, which bypasses the load balancer. */
-export async function readLocalConnection(root = '/'): Promise<Connection & { readonly manifest: ApiServerManifest }> {
-  const [manifest, kubeconfig] = await Promise.all([readApiServerManifest(root), readKubeconfig(ADMIN_KUBECONFIG, root)]);
+export async function readLocalConnection(root = '/', path = ADMIN_KUBECONFIG, unitCommand?: readonly string[]): Promise<LocalConnection> {
+  const manifest = unitCommand === undefined ? await readApiServerManifest(root) : describeApiServer(unitCommand);
+  const kubeconfig = await readKubeconfig(path, root);
   if (manifest === undefined) throw new WardenError('failed', `${MANIFESTS}/kube-apiserver.yaml is missing or invalid`);
   if (kubeconfig === undefined)
-    throw new WardenError('failed', `${ADMIN_KUBECONFIG} is missing or invalid`, { hint: 'run `kubeadm init phase kubeconfig admin`' });
+    throw new WardenError('failed', `${path} is missing or invalid`, { hint: 'run `kubeadm init phase kubeconfig admin`' });
   return { ...kubeconfig, via: manifest.localUrl, manifest };
 }
 
@@ -85,6 +101,21 @@ export async function waitForApiServer({ root, timeoutMs, signal }: HostOptions 
         hint: 'read its log in /var/log/pods/kube-system_kube-apiserver-*, or `journalctl -u kubelet` if it has none; then run the same command again',
       });
     await wait(POLL_INTERVAL_MS, signal);
+  }
+}
+
+/**
+ * Its CA and credentials have no standard place, so this waits only until it serves TLS.
+ * @returns why it does not. etcd works without it, so the recovery goes on
+ */
+export async function waitForApiServerUnit(unit: string, signal: AbortSignal): Promise<string | undefined> {
+  const deadline = performance.now() + UNIT_TIMEOUT_MS;
+  const service = unitService(unit);
+  for (; ; await wait(POLL_INTERVAL_MS, signal)) {
+    const { localUrl } = describeApiServer(await readComponentCommand(unit, signal));
+    if (await isServing(localUrl, signal)) return undefined;
+    const fault = performance.now() > deadline ? `does not respond at ${localUrl}` : await service.findExit(0, signal);
+    if (fault !== undefined) return `${unit} ${fault}: read \`${service.commands.log}\``;
   }
 }
 
@@ -104,13 +135,19 @@ async function probeReadiness(connection: Connection, signal: AbortSignal): Prom
   }
 }
 
+export async function readEndpoint(local: LocalConnection, signal: AbortSignal): Promise<Pick<EndpointCheck, 'endpoint' | 'source'>> {
+  const configured = await fetchControlPlaneEndpoint(local, signal);
+  if (configured === '') return { endpoint: local.server, source: 'kubeconfig' };
+  return { endpoint: endpointUrlOf(configured, local.manifest.port), source: 'controlPlaneEndpoint' };
+}
+
 /** Call it once this host's API server is ready. */
 export async function checkEndpoint({ root, signal }: HostOptions): Promise<EndpointCheck> {
-  const { manifest, ...local } = await readLocalConnection(root);
-  const configured = await fetchControlPlaneEndpoint(local, signal);
-  const endpoint = configured === '' ? local.server : endpointUrlOf(configured, manifest.port);
-  const where = { endpoint, source: configured === '' ? 'kubeconfig' : 'controlPlaneEndpoint' } as const;
-  if (configured === '' && hostOf(endpoint) === manifest.address) return { ...where, outcome: 'none', others: [], failure: undefined };
+  const local = await readLocalConnection(root);
+  const where = await readEndpoint(local, signal);
+  const { endpoint } = where;
+  const isDirect = where.source === 'kubeconfig' && hostOf(endpoint) === local.manifest.address;
+  if (isDirect) return { ...where, outcome: 'none', others: [], failure: undefined };
   const own = await identify({ ...local, server: endpoint }, signal);
   const { ca, cert, key } = local;
   const probes = await Promise.allSettled(

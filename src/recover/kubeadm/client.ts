@@ -1,6 +1,7 @@
 /** A minimal client of the Kubernetes API, because a node may have no kubectl. It authenticates with kubeadm's client certificates. */
 import { request } from 'node:https';
 import { isIP } from 'node:net';
+import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { asError, WardenError } from '../../errors.ts';
@@ -13,6 +14,7 @@ export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
 export const ADMIN_KUBECONFIG = `${KUBERNETES_DIRECTORY}/admin.conf`;
 
 const REQUEST_TIMEOUT_MS = 10_000;
+const MAX_REASON_LENGTH = 200;
 const MAX_RESPONSE_BYTES = 16 * 2 ** 20;
 
 /** The current context of a kubeconfig. Certificates and the key are PEM. */
@@ -37,8 +39,10 @@ export interface ApiResponse {
 
 export interface ApiRequest {
   readonly path: string;
-  /** Sent as a JSON merge patch. Without it, the request is a GET. */
+  /** Sent as a JSON merge patch. */
   readonly patch?: object;
+  /** Sent as a POST. Without either, the request is a GET. */
+  readonly create?: object;
 }
 
 /** @returns undefined if the file is missing, or names no server */
@@ -67,13 +71,13 @@ export async function readKubeconfig(path: string, root: string): Promise<Kubeco
 }
 
 /** Each request opens its own connection, so a load balancer chooses a server each time. */
-export function send(connection: Connection, { path, patch }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
+export function send(connection: Connection, { path, patch, create }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
   const { server, via, ca, cert, key } = connection;
   const name = hostOf(server);
   const deadline = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
   const options = {
-    method: patch === undefined ? 'GET' : 'PATCH',
-    headers: { accept: 'application/json, */*', ...(patch && { 'content-type': 'application/merge-patch+json' }) },
+    method: (patch && 'PATCH') ?? (create && 'POST') ?? 'GET',
+    headers: { accept: 'application/json, */*', 'content-type': patch ? 'application/merge-patch+json' : 'application/json' },
     agent: false,
     ca,
     cert,
@@ -96,7 +100,7 @@ export function send(connection: Connection, { path, patch }: ApiRequest, signal
       response.on('error', fail);
       response.on('end', () => done({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString(), fingerprint }));
     });
-    sent.on('error', fail).end(patch && JSON.stringify(patch));
+    sent.on('error', fail).end(JSON.stringify(patch ?? create));
   }).catch((error: unknown) => {
     signal.throwIfAborted();
     const reason = deadline.aborted ? 'no response in time' : asError(error).message || String((error as NodeJS.ErrnoException).code);
@@ -110,7 +114,14 @@ export async function requestObject(connection: Connection, what: ApiRequest, si
   if (status === 404) return undefined;
   const object = ((await parseYaml(body)) ?? {}) as JsonObject;
   if (status >= 200 && status < 300) return object;
-  throw new WardenError('failed', `the API server responded to ${what.path} with ${status}: ${textOf(object['message']) || 'no reason'}`);
+  // A kubelet responds with plain text.
+  const reason = textOf(object['message']) || body.slice(0, MAX_REASON_LENGTH).trim() || 'no reason';
+  throw new WardenError('failed', `the API server responded to ${what.path} with ${status}: ${reason}`);
+}
+
+/** kubeadm tells its users to copy admin.conf here. */
+export function locateUserKubeconfig(): string {
+  return join(homedir(), '.kube/config');
 }
 
 export function configMapPath(namespace: string, name: string): string {

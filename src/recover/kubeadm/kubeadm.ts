@@ -10,16 +10,23 @@ import { MANIFESTS } from '../../platform/static-pods.ts';
 import { refused } from '../../restore/errors.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { FileContent } from './file-sets.ts';
-import { PODS } from './manifests.ts';
+import { type Pod, PODS } from './manifests.ts';
 
 export const KUBELET_DIRECTORY = '/var/lib/kubelet';
 const TIMEOUT_MS = 180_000;
 /** The version skew policy of Kubernetes. */
 const MAX_KUBELET_MINORS_BEHIND = 3;
 /** The control plane cannot start after these preflight errors. A cluster may always have run with the others. */
-const FATAL_CHECK = /^(?:CRI|IsPrivilegedUser|Port-(?!10250))/;
+const FATAL_CHECK = /^(?:CRI|Port-)/;
 /** The recovery deals with these itself. */
-const IGNORED_CHECK = /^(?:DirAvailable|FileAvailable|Port-10250)/;
+const IGNORED_CHECK = /^(?:DirAvailable|FileAvailable|Port-10250|Service-Kubelet)/;
+/** Any other port is that of the API server. */
+const POD_OF_PORT: Readonly<Record<string, Pod>> = {
+  2379: 'etcd',
+  2380: 'etcd',
+  10257: 'kube-controller-manager',
+  10259: 'kube-scheduler',
+};
 
 export interface RenderRequest {
   /** The ClusterConfiguration. */
@@ -33,8 +40,10 @@ export interface RenderRequest {
   /** By default, that of the default route. */
   readonly address: string | undefined;
   readonly port: number;
-  /** False where a control plane may still hold its ports. */
-  readonly preflight: boolean;
+  /** By default, kubeadm uses the only container runtime of this host. */
+  readonly criSocket: string | undefined;
+  /** The pods that the recovery stops. They may still hold their ports. */
+  readonly stopped: readonly string[];
   readonly scratchDirectory: string;
 }
 
@@ -84,7 +93,7 @@ async function renderIn(stage: string, request: RenderRequest, signal: AbortSign
     apiVersion: textOf(cluster['apiVersion']),
     kind: 'InitConfiguration',
     localAPIEndpoint: { advertiseAddress: address, bindPort: port },
-    nodeRegistration: { name },
+    nodeRegistration: { name, criSocket: request.criSocket },
   };
   const documents = [init, { ...cluster, certificatesDir: pki }].map((document) => stringify(document, { version: '1.1' }));
   await writeFile(config, [...documents, ...(kubelet === undefined ? [] : [kubelet])].join('---\n'));
@@ -92,13 +101,18 @@ async function renderIn(stage: string, request: RenderRequest, signal: AbortSign
     execute('kubeadm', ['init', 'phase', ...args, `--config=${config}`], { KUBEADM_INIT_DRYRUN_DIR: dryRun }, signal);
   const phase = async (...args: string[]): Promise<void> => {
     const { failure } = await attempt(...args);
-    if (failure !== undefined)
+    if (failure === undefined) return;
+    if (failure.includes('multiple CRI endpoints'))
       throw refused(
-        `kubeadm init phase ${args[0]} fails with the cluster's configuration: ${failure.replaceAll(pki, certificatesDir)}`,
-        address === undefined
-          ? 'on a host without a default route, give its address in --apiserver-advertise-address'
-          : 'install the release of kubeadm that last upgraded the cluster',
+        `this host has several container runtimes: ${failure.match(/unix:\/\/[^\s,;]+/g)?.join(', ')}`,
+        'choose the one for the kubelet with --cri-socket',
       );
+    throw refused(
+      `kubeadm init phase ${args[0]} fails with the cluster's configuration: ${failure.replaceAll(pki, certificatesDir)}`,
+      address === undefined && /route|select an IP|bind address/i.test(failure)
+        ? 'on a host without a default route, give its address in --apiserver-advertise-address'
+        : 'install the release of kubeadm that last upgraded the cluster',
+    );
   };
   await phase('certs', 'all');
   await phase('kubeconfig', 'all', `--kubeconfig-dir=${kubeconfigs}`);
@@ -112,16 +126,24 @@ async function renderIn(stage: string, request: RenderRequest, signal: AbortSign
     const directory = PODS.some((pod) => basename(path) === `${pod}.yaml`) ? MANIFESTS : KUBELET_DIRECTORY;
     files.set(join(directory, basename(path)), { content: Buffer.from(content.toString().replaceAll(pki, certificatesDir)), mode });
   }
-  return { files, warnings: request.preflight ? evaluatePreflight((await attempt('preflight', '--dry-run')).stderr) : [] };
+  return { files, warnings: evaluatePreflight((await attempt('preflight', '--dry-run')).stderr, request.stopped) };
 }
 
-/** @returns the errors that do not stop the recovery */
-export function evaluatePreflight(output: string): string[] {
-  const errors = [...output.matchAll(/\[ERROR ([^\]]+)\]: (.*)/g)].filter(([, check]) => !IGNORED_CHECK.test(check!));
-  const fatal = errors.find(([, check]) => FATAL_CHECK.test(check!));
-  if (fatal !== undefined)
-    throw refused(`kubeadm's preflight check ${fatal[1]} fails: ${fatal[2]}`, 'prepare this host as for `kubeadm init`');
-  return errors.map(([, check, message]) => `kubeadm's preflight check ${check} fails: ${message}`);
+/** @returns the warnings, and the errors that do not stop the recovery */
+export function evaluatePreflight(output: string, stopped: readonly string[] = []): string[] {
+  const warnings: string[] = [];
+  for (const [, level, check = '', message] of output.matchAll(/\[(ERROR|WARNING) ([^\]]+)\]: (.*)/g)) {
+    const port = /^Port-(\d+)/.exec(check)?.[1];
+    if (IGNORED_CHECK.test(check) || (port !== undefined && stopped.includes(POD_OF_PORT[port] ?? 'kube-apiserver'))) continue;
+    const text = `kubeadm's preflight check ${check} ${level === 'ERROR' ? 'fails' : 'warns'}: ${message}`;
+    const fix =
+      port === undefined
+        ? 'start the container runtime, or name its socket in --cri-socket'
+        : `stop the process that \`ss -ltnp sport = :${port}\` shows`;
+    if (level === 'ERROR' && FATAL_CHECK.test(check)) throw refused(text, `${fix}. Then run the same command`);
+    warnings.push(text);
+  }
+  return warnings;
 }
 
 async function readTree(directory: string, target: string): Promise<[string, FileContent][]> {

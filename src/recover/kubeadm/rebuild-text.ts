@@ -14,12 +14,19 @@ export function describeRebuild({ name, address, server, version, endpoint, oldS
     ...(createdKeys.length === 0
       ? []
       : [`creates ${createdKeys.map((key) => `${key}.key`).join(', ')}: ${costsOf(createdKeys).join('; ')}`]),
-    ...(endpoint === undefined ? [] : [`the cluster's endpoint ${endpoint} must point to ${server}`]),
-    ...(oldServer === undefined ? [] : [`changes ${oldServer} to ${server} in the ConfigMaps kube-proxy and cluster-info`]),
+    ...(endpoint === undefined || endpoint === server ? [] : [`the cluster's endpoint ${endpoint} must point to ${server}`]),
+    ...(oldServer === undefined ? [] : [describeMove(oldServer, server)]),
   ];
 }
 
-export function stepsAfterNewControlPlane({ name, address, server, oldServer, createdKeys }: RebuildFacts): Step[] {
+export function describeMove(oldServer: string, server: string): string {
+  return `changes ${oldServer} to ${server} in this host's kubeconfigs, and in the ConfigMaps kubeadm-config, cluster-info and kube-proxy. Each worker then needs a command`;
+}
+
+export function stepsAfterNewControlPlane(facts: Pick<RebuildFacts, 'name' | 'address' | 'server' | 'oldServer' | 'createdKeys'>): Step[] {
+  const { name, address, server, oldServer, createdKeys } = facts;
+  // The workers of kubespray use a proxy of their own, which has all API servers.
+  const edit = `/localhost\\|127.0.0.1/!s|server: .*|server: ${server}|`;
   const here = memberLocation(name, address);
   const kubectl = (...args: string[]): string => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, ...args);
   const isNewCa = createdKeys.includes('ca');
@@ -28,11 +35,11 @@ export function stepsAfterNewControlPlane({ name, address, server, oldServer, cr
       !isNewCa && {
         title: 'point the kubelet to the new address',
         where: 'each worker',
-        commands: [command('sed', '-i.before-recover', `s|server: .*|server: ${server}|`, KUBELET_KUBECONFIG), 'systemctl restart kubelet'],
+        commands: [command('sed', '-i.before-recover', edit, KUBELET_KUBECONFIG), 'systemctl restart kubelet'],
       },
     isNewCa && {
       title: 'print a join command, and run it on each worker after `kubeadm reset`',
-      why: 'the workers do not trust the new CA',
+      why: 'the workers do not trust the new CA. Do not reset an old control-plane host before you have copied its etcd data',
       where: here,
       commands: ['kubeadm token create --print-join-command'],
     },

@@ -95,6 +95,7 @@ async function plan({ stored = [COMPLETE], host = {}, cluster = {}, encryptWith,
     readData: dataReaderOf(db, memoryScratch(), signal),
     stored: stored.map((files, index) => () => Promise.resolve(setOf(`backup-${index}`, files))),
     newCa,
+    lostHosts: [OLD],
     ...(host['/etc/kubernetes/kubelet.conf'] === undefined && { name: 'new' }),
     scratchDirectory: root,
     root,
@@ -126,9 +127,19 @@ describe('a new host', () => {
     expect(stepsAfterNewControlPlane(rebuild.facts)[0]?.commands[0]).toContain(`s|server: .*|server: https://${NEW}:6443|`);
   });
 
-  test('keeps the controlPlaneEndpoint, even if that was the address of the lost host', async () => {
-    const { facts } = await plan({ cluster: { controlPlaneEndpoint: OLD } });
-    expect(facts).toMatchObject({ endpoint: `https://${OLD}:6443`, oldServer: undefined });
+  test.each([OLD, `${OLD}:6443`])(
+    'replaces the controlPlaneEndpoint %s, which is the address of a lost host',
+    async (controlPlaneEndpoint) => {
+      const { facts } = await plan({ cluster: { controlPlaneEndpoint } });
+      expect(facts).toMatchObject({ endpoint: undefined, oldServer: `https://${OLD}:6443` });
+    },
+  );
+
+  test('keeps a virtual IP as the controlPlaneEndpoint, even if the old API server advertised it', async () => {
+    const virtual = '198.51.100.200';
+    const stored = [{ ...COMPLETE, [API_SERVER]: withFlags(COMPLETE[API_SERVER]!, { 'advertise-address': virtual }) }];
+    const { facts } = await plan({ stored, cluster: { controlPlaneEndpoint: virtual } });
+    expect(facts).toMatchObject({ endpoint: `https://${virtual}:6443`, oldServer: undefined });
   });
 
   test('takes its keys from another backup if the first has none, or those of another cluster', async () => {
@@ -237,4 +248,10 @@ test("of kubeadm's preflight errors, only those that stop a control plane refuse
   const output = '\t[ERROR NumCPU]: 1 is less than 2\n\t[ERROR DirAvailable--var-lib-etcd]: not empty\n\t[ERROR Port-10250]: in use\n';
   expect(evaluatePreflight(output)).toEqual(["kubeadm's preflight check NumCPU fails: 1 is less than 2"]);
   expect(() => evaluatePreflight(`${output}\t[ERROR CRI]: container runtime is not running`)).toThrow('container runtime is not running');
+});
+
+test("kubeadm's warnings are shown, and a port may be held only by a pod that the recovery stops", () => {
+  const output = '\t[WARNING Hostname]: unknown\n\t[WARNING Service-Kubelet]: not enabled\n\t[ERROR Port-8443]: Port 8443 is in use\n';
+  expect(evaluatePreflight(output, ['kube-apiserver'])).toEqual(["kubeadm's preflight check Hostname warns: unknown"]);
+  expect(() => evaluatePreflight(output, ['etcd'])).toThrow(expect.objectContaining({ hint: expect.stringContaining('sport = :8443') }));
 });

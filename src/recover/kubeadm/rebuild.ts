@@ -29,6 +29,12 @@ export interface RebuildRequest {
   readonly newCa: boolean;
   readonly name?: string | undefined;
   readonly address?: string | undefined;
+  /** A `unix://` URL. */
+  readonly criSocket?: string | undefined;
+  /** The pods of this host that the recovery stops. */
+  readonly stopped?: readonly string[];
+  /** The hosts of the old members that do not take part. */
+  readonly lostHosts?: readonly string[];
   /** Holds the keys for some seconds. */
   readonly scratchDirectory: string;
   readonly root?: string;
@@ -68,7 +74,11 @@ const manifestPath = (pod: Pod): string => `${MANIFESTS}/${pod}.yaml`;
 
 /** Whether an etcd manifest listens on an address that this host does not have, so that etcd cannot start. */
 export async function hasLostAddress(etcdManifest: string): Promise<boolean> {
-  return (await listenAddressesOf(etcdManifest)).some((address) => !ownAddresses().some((own) => own.address === address));
+  return (await listenAddressesOf(etcdManifest)).some((address) => !isOwnAddress(address));
+}
+
+export function isOwnAddress(address: string): boolean {
+  return ownAddresses().some((own) => own.address === address);
 }
 
 /** @throws WardenError `refused` with what is missing */
@@ -97,6 +107,9 @@ export async function planRebuild(request: RebuildRequest, signal: AbortSignal, 
     ]),
   ].filter((address) => isIP(address) !== 0);
   const port = Number(oldFlags.get('secure-port') ?? (direct && new URL(direct).port)) || DEFAULT_PORT;
+  const configuredUrl = configured === '' ? undefined : endpointUrlOf(configured, port);
+  const isLost = (url: string): boolean => request.lostHosts?.includes(hostOf(url)) === true && !isOwnAddress(hostOf(url));
+  const lostEndpoint = configuredUrl !== undefined && isLost(configuredUrl) ? configuredUrl : undefined;
 
   const joined = isForeign(host, certificatesDir, data) ? undefined : await readNodeName(root);
   if (joined === undefined && !data.texts.kubelet)
@@ -107,14 +120,18 @@ export async function planRebuild(request: RebuildRequest, signal: AbortSignal, 
   const chosenAddress = chooseAddress(request.address, oldAddresses);
   const { files, warnings } = await kubeadm.render(
     {
-      cluster: withNames(cluster, textIn(old, `${certificatesDir}/apiserver.crt`)),
+      cluster: {
+        ...withNames(cluster, textIn(old, `${certificatesDir}/apiserver.crt`)),
+        ...(lostEndpoint !== undefined && { controlPlaneEndpoint: '' }),
+      },
       kubelet: joined === undefined ? data.texts.kubelet : undefined,
       certificatesDir,
       keys: keys.files,
       name,
       address: chosenAddress,
       port,
-      preflight: !PODS.some((pod) => host.files.has(manifestPath(pod))),
+      criSocket: request.criSocket,
+      stopped: request.stopped ?? [],
       scratchDirectory: request.scratchDirectory,
     },
     signal,
@@ -161,8 +178,8 @@ export async function planRebuild(request: RebuildRequest, signal: AbortSignal, 
     server,
     version,
     certificatesDir,
-    endpoint: configured === '' ? hostEndpoint : endpointUrlOf(configured, port),
-    oldServer: direct === server ? undefined : direct,
+    endpoint: lostEndpoint === undefined ? (configuredUrl ?? hostEndpoint) : undefined,
+    oldServer: lostEndpoint ?? (direct === server ? undefined : direct),
     filesFrom: [...new Set([...keys.from, ...(encryption ? [encryption.from] : []), ...(isOldUsable ? [old.name] : []), ...mountedFrom])],
     createdKeys: keys.missing,
     criSocket: /--container-runtime-endpoint=([^\s"]+)/.exec(textIn(generated, KUBELET_FLAGS) ?? '')?.[1],

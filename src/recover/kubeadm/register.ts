@@ -4,64 +4,72 @@ import { asError, WardenError } from '../../errors.ts';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { wait } from '../../util/waiting.ts';
-import { readLocalConnection } from './api-server.ts';
-import { configMapPath, type Connection, requestObject } from './client.ts';
+import { type ApiServerManifest, readLocalConnection } from './api-server.ts';
+import { configMapPath, type Connection, endpointUrlOf, requestObject } from './client.ts';
 import type { RebuildFacts } from './rebuild.ts';
 
 const ROLE = 'node-role.kubernetes.io/control-plane';
 const NO_LOAD_BALANCERS = 'node.kubernetes.io/exclude-from-external-load-balancers';
 const RETRY_MS = 500;
 /** kubeadm's add-on phases would also overwrite images, and every other setting. */
-const KUBECONFIGS = [
+const PUBLISHED = [
   { namespace: 'kube-system', name: 'kube-proxy', field: 'kubeconfig.conf' },
   { namespace: 'kube-public', name: 'cluster-info', field: 'kubeconfig' },
+  { namespace: 'kube-system', name: 'kubeadm-config', field: 'ClusterConfiguration' },
 ] as const;
 
-/** Call it once this host's API server is ready. It does not use the cluster's endpoint. */
-export async function registerControlPlane(
-  facts: RebuildFacts,
-  { root, timeoutMs, signal }: { readonly root?: string; readonly timeoutMs: number; readonly signal: AbortSignal },
-): Promise<void> {
-  const connection = await readLocalConnection(root);
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
-    try {
-      for (const kubeconfig of KUBECONFIGS) await correctKubeconfig(connection, kubeconfig, facts, signal);
-      return await markNode(connection, facts, signal);
-    } catch (error) {
-      signal.throwIfAborted();
-      if (performance.now() >= deadline)
-        throw new WardenError('timeout', `${facts.name} could not be registered as a control-plane node: ${asError(error).message}`, {
-          hint: 'read `journalctl -u kubelet`, then run the same command again',
-          cause: error,
-        });
-    }
-    await wait(RETRY_MS, signal);
-  }
+interface RetryOptions {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
 }
 
-async function correctKubeconfig(
-  connection: Connection,
-  { namespace, name, field }: (typeof KUBECONFIGS)[number],
-  { oldServer, server, createdKeys }: RebuildFacts,
+/** Call it once this host's API server is ready. It does not use the cluster's endpoint. */
+export async function registerControlPlane(facts: RebuildFacts, options: RetryOptions): Promise<void> {
+  const connection = await readLocalConnection();
+  const register = async (): Promise<void> => {
+    await publishServer(connection, facts, options.signal);
+    await markNode(connection, facts, options.signal);
+  };
+  const hint = 'read `journalctl -u kubelet`';
+  await retry(register, `${facts.name} could not be registered as a control-plane node`, { ...options, hint });
+}
+
+export async function retry(work: () => Promise<void>, failure: string, options: RetryOptions & { readonly hint: string }): Promise<void> {
+  const { timeoutMs, signal, hint } = options;
+  for (const deadline = performance.now() + timeoutMs; ; await wait(RETRY_MS, signal))
+    try {
+      return await work();
+    } catch (cause) {
+      signal.throwIfAborted();
+      if (performance.now() >= deadline)
+        throw new WardenError('timeout', `${failure}: ${asError(cause).message}`, {
+          hint: `${hint}, then run the same command again`,
+          cause,
+        });
+    }
+}
+
+/** Replaces the old server, and an old CA, in the ConfigMaps from which nodes and kubeadm learn them. */
+export async function publishServer(
+  connection: Connection & { readonly manifest: ApiServerManifest },
+  { oldServer, server, createdKeys = [] }: Pick<RebuildFacts, 'oldServer' | 'server'> & Partial<Pick<RebuildFacts, 'createdKeys'>>,
   signal: AbortSignal,
 ): Promise<void> {
-  const path = configMapPath(namespace, name);
-  const kubeconfig = parseDocument(textOf(partOf(await requestObject(connection, { path }, signal), 'data', field)));
-  const [serverField, caField] = ['server', 'certificate-authority-data'].map((each) => ['clusters', 0, 'cluster', each]) as [
-    unknown[],
-    unknown[],
-  ];
-  const hasOldServer = oldServer !== undefined && kubeconfig.getIn(serverField) === oldServer;
-  const hasOldCa = createdKeys.includes('ca') && kubeconfig.hasIn(caField);
-  if (hasOldServer) kubeconfig.setIn(serverField, server);
-  if (hasOldCa) kubeconfig.setIn(caField, Buffer.from(connection.ca ?? '').toString('base64'));
-  if (hasOldServer || hasOldCa)
-    await requestObject(
-      connection,
-      { path, patch: { data: { [field]: kubeconfig.toString({ lineWidth: 0, indentSeq: false }) } } },
-      signal,
-    );
+  const serverField = ['clusters', 0, 'cluster', 'server'];
+  const caField = ['clusters', 0, 'cluster', 'certificate-authority-data'];
+  for (const { namespace, name, field } of PUBLISHED) {
+    const path = configMapPath(namespace, name);
+    const document = parseDocument(textOf(partOf(await requestObject(connection, { path }, signal), 'data', field)));
+    const endpoint = document.get('controlPlaneEndpoint');
+    const hasOldEndpoint = typeof endpoint === 'string' && endpointUrlOf(endpoint, connection.manifest.port) === oldServer;
+    const hasOldServer = oldServer !== undefined && document.getIn(serverField) === oldServer;
+    const hasOldCa = createdKeys.includes('ca') && document.hasIn(caField);
+    if (hasOldEndpoint) document.set('controlPlaneEndpoint', server.replace('https://', ''));
+    if (hasOldServer) document.setIn(serverField, server);
+    if (hasOldCa) document.setIn(caField, Buffer.from(connection.ca ?? '').toString('base64'));
+    if (!hasOldEndpoint && !hasOldServer && !hasOldCa) continue;
+    await requestObject(connection, { path, patch: { data: { [field]: document.toString({ lineWidth: 0, indentSeq: false }) } } }, signal);
+  }
 }
 
 /** Follows the old control-plane nodes: where their taint was removed, as on most single nodes, the new one runs workloads too. */

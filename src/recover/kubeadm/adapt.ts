@@ -1,0 +1,126 @@
+/** Corrects what no longer fits between a recovered kubeadm cluster and its hosts. Each change is made only if it is still missing. */
+import { X509Certificate } from 'node:crypto';
+import { realpath } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { asError } from '../../errors.ts';
+import { writeEdit } from '../../local-data/files.ts';
+import type { StepNote } from '../../member/procedure.ts';
+import { readText } from '../../platform/instances/files.ts';
+import { locateManifest, startPods, stopControlPlane } from '../../platform/service/static-pods.ts';
+import { type Absences, lostHostsOf } from '../decide/members.ts';
+import { type JoinJournal, keepOriginal, type RebuildJournal, type SavedJournal, saveJournal } from '../journal.ts';
+import { checkEndpoint, readEndpoint, readLocalConnection } from './api-server.ts';
+import {
+  ADMIN_KUBECONFIG,
+  hostOf,
+  KUBERNETES_DIRECTORY,
+  readKubeconfig,
+  requestObject,
+  send,
+  urlOf,
+  locateUserKubeconfig,
+} from './client.ts';
+import { KUBELET_KUBECONFIG } from './kubelet.ts';
+import { describePod } from './manifests.ts';
+import { isOwnAddress } from './rebuild.ts';
+import { publishServer, retry } from './register.ts';
+
+const BINDINGS = '/apis/rbac.authorization.k8s.io/v1/clusterrolebindings';
+const BINDING = 'kubeadm:apiserver-kubelet-client';
+const KUBELET_CLIENT = 'kube-apiserver-kubelet-client';
+const CONTROLLERS = ['controller-manager', 'scheduler'];
+const API_TIMEOUT_MS = 60_000;
+
+/** Call it once this host's API server is ready, and restart the kubelet afterwards. */
+export async function adaptCluster(journal: SavedJournal, signal: AbortSignal): Promise<StepNote[]> {
+  if (journal.mode === 'join') return followEndpoint(journal, signal);
+  const bound = await bindKubeletClient(signal).catch((error: unknown) => {
+    signal.throwIfAborted();
+    return [{ warning: `cannot check the ClusterRoleBinding ${BINDING}: ${asError(error).message}` }];
+  });
+  return [...(await moveEndpoint(journal, signal)), ...bound];
+}
+
+/** Returns the move that this host's kubeconfigs suggest. Only the step can read the endpoint of the cluster itself. */
+export async function predictMove(rebuild: Absences): Promise<RebuildJournal['moved']> {
+  const local = await readLocalConnection().catch(() => undefined);
+  return local !== undefined && isLost(local.server, rebuild) ? { oldServer: local.server, server: local.manifest.url } : undefined;
+}
+
+function isLost(url: string, rebuild: Absences): boolean {
+  return lostHostsOf(rebuild).includes(hostOf(url)) && !isOwnAddress(hostOf(url));
+}
+
+/** A virtual IP is no address of a member, and a load balancer on a member's host can outlive its etcd. */
+async function moveEndpoint(journal: RebuildJournal, signal: AbortSignal): Promise<StepNote[]> {
+  const { rebuild, member } = journal;
+  const connection = await readLocalConnection();
+  const { address, port } = connection.manifest;
+  const findOldServer = async (): Promise<string | undefined> => {
+    const { endpoint } = await readEndpoint(connection, signal);
+    if (!isLost(endpoint, rebuild)) return undefined;
+    return ['other', 'unreachable'].includes((await checkEndpoint({ signal })).outcome) ? endpoint : undefined;
+  };
+  const oldServer = journal.moved?.oldServer ?? rebuild.controlPlane?.oldServer ?? (await findOldServer());
+  if (oldServer === undefined) return [];
+  const moved = { oldServer, server: rebuild.controlPlane?.server ?? urlOf(address || hostOf(member.peerUrls[0]!), port) };
+  journal.moved = moved;
+  await saveJournal(journal);
+  const options = { timeoutMs: API_TIMEOUT_MS, signal, hint: `check ${ADMIN_KUBECONFIG}` };
+  await retry(() => publishServer(connection, moved, signal), `the cluster's endpoint could not be changed to ${moved.server}`, options);
+  return [`changed the cluster's endpoint from ${oldServer} to ${moved.server}`, ...(await repoint(journal, moved, signal))];
+}
+
+/** The kubeconfigs of a host that joins still name the endpoint that the recovery has replaced. */
+async function followEndpoint(journal: JoinJournal, signal: AbortSignal): Promise<StepNote[]> {
+  const { endpoint: server } = await readEndpoint(await readLocalConnection(), signal);
+  if (hostOf(server) !== hostOf(journal.joining.endpoint)) return [];
+  const notes: StepNote[] = [];
+  for (const path of [ADMIN_KUBECONFIG, KUBELET_KUBECONFIG]) {
+    const own = await readKubeconfig(path, '/');
+    if (own === undefined || own.server === server || isIP(hostOf(own.server)) === 0 || isOwnAddress(hostOf(own.server))) continue;
+    const response = await send(own, { path: '/api' }, signal).catch(() => undefined);
+    signal.throwIfAborted();
+    if (response === undefined) notes.push(...(await repoint(journal, { oldServer: own.server, server }, signal)));
+  }
+  return notes;
+}
+
+/** The files that show the old server to a rerun come last. */
+async function repoint(
+  journal: SavedJournal,
+  { oldServer, server }: Required<RebuildJournal>['moved'],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const confOf = (name: string): string => `${KUBERNETES_DIRECTORY}/${name}.conf`;
+  const changed: string[] = [];
+  for (const named of [locateUserKubeconfig(), ...['super-admin', ...CONTROLLERS].map(confOf), KUBELET_KUBECONFIG, ADMIN_KUBECONFIG]) {
+    const path = await realpath(named).catch(() => named);
+    const before = await readText(path);
+    const text = before?.replaceAll(/https:\/\/[^\s"',]+/g, (url) => (url === oldServer ? server : url));
+    if (text === undefined || text === before) continue;
+    await keepOriginal(journal, path);
+    await writeEdit({ path, text }, signal);
+    changed.push(path);
+  }
+  const pods = CONTROLLERS.filter((name) => journal.files.some(({ path }) => path === confOf(name))).map((name) => `kube-${name}`);
+  if (pods.length > 0) await stopControlPlane(pods, signal).then(() => startPods(pods, signal));
+  return changed.length === 0 ? [] : [`${changed.join(', ')} now name ${server}`];
+}
+
+/** Newer releases of kubeadm issue this certificate without the group of the administrators, and bind its user instead. */
+async function bindKubeletClient(signal: AbortSignal): Promise<string[]> {
+  const { inputs } = await describePod((await readText((await locateManifest('kube-apiserver')) ?? '')) ?? '');
+  const pem = await readText(inputs.get('kubelet-client-certificate') ?? '');
+  if (pem === undefined || new X509Certificate(pem).subject !== `CN=${KUBELET_CLIENT}`) return [];
+  const connection = await readLocalConnection();
+  if ((await requestObject(connection, { path: `${BINDINGS}/${BINDING}` }, signal)) !== undefined) return [];
+  const apiGroup = 'rbac.authorization.k8s.io';
+  const create = {
+    metadata: { name: BINDING },
+    roleRef: { apiGroup, kind: 'ClusterRole', name: 'system:kubelet-api-admin' },
+    subjects: [{ apiGroup, kind: 'User', name: KUBELET_CLIENT }],
+  };
+  await requestObject(connection, { path: BINDINGS, create }, signal);
+  return [`created the ClusterRoleBinding ${BINDING}`];
+}
