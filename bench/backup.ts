@@ -8,7 +8,7 @@ import { benchDirectory, type Database, startMemberWith } from './databases.ts';
 import { inputsIn, keepInputs, saveSnapshot } from './inputs.ts';
 import { measure, type Run } from './measure.ts';
 import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
-import { awsEnvironment, BACKUP_RSS_MIB, measureBackup } from './warden.ts';
+import { awsEnvironment, BACKUP_RSS_MIB, besideOther, measureBackup } from './warden.ts';
 
 /** The limits for the ratio to `etcdctl`. Startup weighs more in a small database, and the proof in one with small values. */
 const TO_ETCDCTL: Partial<Record<Database, number>> = { '170MiB': 1.4, 'small-values': 1.4 };
@@ -35,7 +35,8 @@ interface Source {
   readonly bytes: number;
 }
 
-async function compareToDisk({ database, work, endpoint, bytes }: Source, { rounds, variants }: ComparisonOptions): Promise<boolean> {
+async function compareToDisk({ database, work, endpoint, bytes }: Source, options: ComparisonOptions): Promise<boolean> {
+  const { rounds, variants } = options;
   const { store, plain } = inputsIn(work);
   const other = join(work, 'variant');
   const withFlag = (flag: string): Candidate => ({
@@ -57,12 +58,15 @@ async function compareToDisk({ database, work, endpoint, bytes }: Source, { roun
     `backup, ${database}`,
     { name: 'etcdctl snapshot save', outputs: [plain], run: () => saveSnapshot(endpoint, plain) },
     [
-      {
-        name: 'backup',
-        outputs: [store],
-        run: backUp,
-        limits: { ratio: TO_ETCDCTL[database] ?? LIMITS.toEtcdctl, rssMiB: BACKUP_RSS_MIB },
-      },
+      ...besideOther(
+        {
+          name: 'backup',
+          outputs: [store],
+          run: backUp,
+          limits: { ratio: TO_ETCDCTL[database] ?? LIMITS.toEtcdctl, rssMiB: BACKUP_RSS_MIB },
+        },
+        options.other,
+      ),
       ...selectVariants(
         {
           'no-index': withFlag('--no-index'),

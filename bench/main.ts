@@ -13,6 +13,7 @@ import { benchGet } from './get.ts';
 import { benchIdle } from './idle.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
+import { benchQueries } from './queries.ts';
 import { benchRecording } from './recording.ts';
 import { benchRecover } from './recover.ts';
 import { benchRestore } from './restore.ts';
@@ -31,10 +32,12 @@ const USAGE = `npm run bench -- NAME
     [--with etcdutl,defragmented,only]
   verify                             the same for a verification, against \`etcdutl snapshot status\`
     [--with again]
-  For these three:
+  queries                            time of \`get\` for one key of a backup, and of \`status\`
+  For these four:
     [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\` and \`prepare\`
     [--rounds 5]
     [--s3]                             back up to a bucket, or restore from one, against the manual commands
+    [--other PATH]                     also measure this executable, such as one of an earlier commit
     [--keep]                           keep a backup and a snapshot of each database for later runs, and reuse kept ones
 
   prepare                            only create the databases and build the executable
@@ -82,6 +85,7 @@ const { positionals, values } = parseArgs({
     with: { type: 'string' },
     s3: { type: 'boolean', default: false },
     'skip-build': { type: 'boolean', default: false },
+    other: { type: 'string' },
     only: { type: 'string' },
     keep: { type: 'boolean', default: false },
   },
@@ -89,13 +93,21 @@ const { positionals, values } = parseArgs({
 const gib = (fallback: number): number => Number(values.gib ?? fallback);
 const sizes = (fallback: string): number[] => (values.sizes ?? fallback).split(',').map(Number);
 const databases = values.databases.split(',').map(parseDatabase);
-const comparison = { rounds: Number(values.rounds), databases, variants: values.with?.split(',') ?? [], s3: values.s3, keep: values.keep };
+const comparison = {
+  rounds: Number(values.rounds),
+  databases,
+  variants: values.with?.split(',') ?? [],
+  s3: values.s3,
+  keep: values.keep,
+  other: values.other,
+};
 const benches: Record<string, () => Promise<boolean>> = {
   backup: () => benchBackup(comparison),
   prepare: async () => {
     for (const database of databases) await prepareDatabase(database);
     return true;
   },
+  queries: () => benchQueries(comparison),
   rss: () => benchRss({ databases }),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
   catalog: () => benchCatalog({ rounds: Number(values.rounds), backups: Number(values.backups ?? 20_000), s3: values.s3 }),

@@ -8,7 +8,7 @@ import { benchDirectory, bytesUnder, type Database } from './databases.ts';
 import { type Inputs, prepareInputs } from './inputs.ts';
 import { measure, MIB, verdict, type Run } from './measure.ts';
 import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
-import { awsEnvironment, measureWarden, s3Flags } from './warden.ts';
+import { awsEnvironment, besideOther, measureWarden, s3Flags } from './warden.ts';
 
 const LIMITS = { toTool: 1.0, rewritingToTool: 1.6, fromS3ToChain: 0.6, rssMiB: 200, readings: 1.05 };
 
@@ -30,7 +30,12 @@ export async function benchRestore(options: ComparisonOptions): Promise<boolean>
   return withinLimits;
 }
 
-function compareFromDisk(database: Database, inputs: Inputs, work: string, { rounds, variants }: ComparisonOptions): Promise<boolean> {
+function compareFromDisk(
+  database: Database,
+  inputs: Inputs,
+  work: string,
+  { rounds, variants, other }: ComparisonOptions,
+): Promise<boolean> {
   const out = join(work, 'out');
   const outputs = [out, inputs.checks];
   const withFlags = (ratio: number, ...flags: string[]): Candidate => ({
@@ -39,15 +44,14 @@ function compareFromDisk(database: Database, inputs: Inputs, work: string, { rou
     run: () => restore(inputs.store, join(out, 'ours'), flags),
     limits: { ratio, rssMiB: LIMITS.rssMiB },
   });
-  const withTool = (): Promise<Run> => restore(inputs.store, join(out, 'ours'), [], { PATH: dirname(program('etcdutl', '3.6')) });
   return compare(
     `restore, ${database}`,
     { name: 'etcdutl snapshot restore', outputs, run: () => restoreWithEtcdutl(inputs.plain, out) },
     [
-      withFlags(LIMITS.toTool),
+      ...besideOther(withFlags(LIMITS.toTool), other),
       ...selectVariants(
         {
-          etcdutl: { name: 'restore, with etcdutl in PATH', outputs, run: withTool },
+          etcdutl: withFlags(Infinity, '--builder', 'etcdutl'),
           defragmented: withFlags(LIMITS.rewritingToTool, '--defragmented'),
           only: withFlags(LIMITS.rewritingToTool, '--only', '/fill/'),
         },
@@ -62,10 +66,13 @@ function restoreWithEtcdutl(file: string, out: string): Promise<Run> {
   return measure(program('etcdutl', '3.6'), ['snapshot', 'restore', file, '--data-dir', join(out, 'theirs')]);
 }
 
-/** A restore uses etcdutl if it finds one, so PATH has no binaries unless `env` sets it. */
+/** etcd and its tools are in PATH, as on the host of a member. */
 function restore(store: string, dataDir: string, flags: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Run> {
   mkdirSync(dirname(dataDir), { recursive: true });
-  return measureWarden(['restore', 'latest', '--from', store, '--data-dir', dataDir, ...flags], { PATH: dirname(dataDir), ...env });
+  return measureWarden(['restore', 'latest', '--from', store, '--data-dir', dataDir, ...flags], {
+    PATH: dirname(program('etcdutl', '3.6')),
+    ...env,
+  });
 }
 
 async function compareFromS3(database: Database, { store }: Inputs, work: string, { rounds }: ComparisonOptions): Promise<boolean> {

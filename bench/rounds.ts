@@ -12,6 +12,8 @@ export interface ComparisonOptions {
   readonly s3: boolean;
   /** Keeps a backup and a snapshot of each database for later runs, and reuses kept ones. */
   readonly keep: boolean;
+  /** Another executable of etcd-warden, which runs the default command too. */
+  readonly other: string | undefined;
 }
 
 export interface Candidate {

@@ -2,7 +2,7 @@ import { program } from '../tools/programs.ts';
 import { prepareInputs } from './inputs.ts';
 import { measure, type Run } from './measure.ts';
 import { compare, type ComparisonOptions, selectVariants } from './rounds.ts';
-import { measureWarden } from './warden.ts';
+import { besideOther, measureWarden } from './warden.ts';
 
 const LIMITS = { againToStatus: 1.5, rssMiB: 200 };
 
@@ -10,7 +10,7 @@ const LIMITS = { againToStatus: 1.5, rssMiB: 200 };
  * Compares the first verification of a compressed backup with `etcdutl snapshot status` of the uncompressed file, which
  * verifies no checksum.
  */
-export async function benchVerify({ rounds, databases, variants, keep }: ComparisonOptions): Promise<boolean> {
+export async function benchVerify({ rounds, databases, variants, keep, other }: ComparisonOptions): Promise<boolean> {
   const { againToStatus, rssMiB } = LIMITS;
   let withinLimits = true;
   for (const database of databases) {
@@ -20,7 +20,7 @@ export async function benchVerify({ rounds, databases, variants, keep }: Compari
       `verify, ${database}`,
       { name: 'etcdutl snapshot status', run: () => measure(program('etcdutl', '3.6'), ['snapshot', 'status', inputs.plain]) },
       [
-        { name: 'verify', outputs: [inputs.checks], run, limits: { rssMiB } },
+        ...besideOther({ name: 'verify', outputs: [inputs.checks], run, limits: { rssMiB } }, other),
         ...selectVariants({ again: { name: 'verify, again', run, limits: { ratio: againToStatus, rssMiB } } }, variants),
       ],
       rounds,

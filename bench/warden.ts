@@ -5,6 +5,7 @@ import { bundle } from '../tools/package/bundle.ts';
 import { makeExecutable } from '../tools/package/executable.ts';
 import { benchDirectory } from './databases.ts';
 import { measure, type Run } from './measure.ts';
+import type { Candidate } from './rounds.ts';
 
 /** The executable that the Debian package installs. */
 export const EXECUTABLE = join(benchDirectory(), 'etcd-warden');
@@ -36,11 +37,23 @@ export function measureBackup({ endpoint, to, gateway, recipient, flags = [] }: 
   return measureWarden(args, gateway === undefined ? {} : awsEnvironment(gateway));
 }
 
+let executable = EXECUTABLE;
+
+/** Returns the candidate, followed by the same command of another executable, if there is one. */
+export function besideOther(candidate: Candidate, other: string | undefined): Candidate[] {
+  if (other === undefined) return [candidate];
+  const run = (): Promise<Run> => {
+    executable = other;
+    return candidate.run().finally(() => (executable = EXECUTABLE));
+  };
+  return [candidate, { ...candidate, name: `${candidate.name}, other executable`, run, limits: {} }];
+}
+
 /** Measures the executable from process start to exit. */
 export async function measureWarden(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Run> {
   // Use a fresh state directory. An older one may list backups that have since been deleted from the store.
   const state = temporaryDirectory('bench-state', benchDirectory());
-  const run = await measure(EXECUTABLE, args, { STATE_DIRECTORY: state, ...env });
+  const run = await measure(executable, args, { STATE_DIRECTORY: state, ...env });
   removeDirectory(state);
   return run;
 }

@@ -8,14 +8,14 @@ import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
 
 /**
  * Most steps of a command end before optimized code could pay for its compilation, so V8 waits longer before it
- * optimizes. It also skips the full garbage collection during startup. Only the executable has these flags, because
- * its Node is pinned, and Node exits if it does not know a flag.
+ * optimizes. It also postpones the first full garbage collection: a restore of 170 MiB had three. Only the executable
+ * has these flags, because its Node is pinned, and Node exits if it does not know a flag.
  */
 const SPEED_FLAGS = [
   '--invocation-count-for-maglev=1000',
   '--invocation-count-for-turbofan=100000',
   '--invocation-count-for-osr=20000',
-  '--initial-old-space-size=24',
+  '--initial-old-space-size=64',
 ];
 
 export const EXECUTABLE_FLAGS = [...MEMORY_FLAGS, ...SPEED_FLAGS];
