@@ -5,7 +5,15 @@ import { loadedWith, readSources } from './import-graph.ts';
 const sources = readSources(join(import.meta.dirname, '../../src'));
 const commands = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/commands/'));
 /** Every command that reads a local store without a configuration file loads these files. */
-const COMMON = ['cli/main.ts', 'config/load/load.ts', 'catalog/load.ts', 'store/stores.ts', 'store/local/store.ts'];
+const COMMON = [
+  'cli/main.ts',
+  'cli/args.ts',
+  'cli/suggested-commands.ts',
+  'config/load/load.ts',
+  'catalog/load.ts',
+  'store/stores.ts',
+  'store/local/store.ts',
+];
 /**
  * Each of these takes longer to load than a command's own work: gRPC and its messages 200 ms, YAML 60 ms, and undici,
  * which node:http loads, 70 ms.
