@@ -63,7 +63,8 @@ describe('two of three hosts are gone', () => {
 
   test('the survivor becomes a cluster with every acknowledged write, a backup, and the command for each host', async () => {
     const output = await recover(a, ['--lost', 'ETCD-2, etcd-3'], { transcript });
-    expect(output).toContain(`on etcd-3 (${c.address}) etcd-warden recover --join ${a.address}`);
+    expect(output).toContain(`on etcd-2 (${b.address}), etcd-3 (${c.address})`);
+    expect(output).toContain(`etcd-warden recover --join ${a.address}`);
     expect(output).toContain('took backup');
     expect(await victim.readWrites(a)).toEqual(expect.arrayContaining(acknowledged));
     expect(await victim.listVoters(a)).toEqual(['etcd-1']);

@@ -66,7 +66,7 @@ export async function typeInTerminal(host: Shell, script: string, env: Reader['e
       if (confirmed > 0 && raw.slice(raw.lastIndexOf('[y/N]')).includes('recover --join')) onWaiting();
     });
   const [code] = (await once(child, 'close')) as [number | null];
-  const output = stripVTControlCharacters(raw).replaceAll('\r\n', '\n').replaceAll(/^.*\r/gm, '');
+  const output = stripVTControlCharacters(raw).replaceAll(/\r+\n/g, '\n').replaceAll(/^.*\r/gm, '');
   if (code !== 0) throw new Error(`${script}exited with ${code}:\n${output}`);
   return output;
 }
