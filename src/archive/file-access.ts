@@ -31,6 +31,16 @@ export async function openFile(path: string): Promise<OpenFile> {
   }
 }
 
+/** Closes the file after the work. */
+export async function withFile<Result>(path: string, work: (file: RandomAccess) => Promise<Result>): Promise<Result> {
+  const file = await openFile(path);
+  try {
+    return await work(file);
+  } finally {
+    await file.close();
+  }
+}
+
 /** Reads exactly `length` bytes; one system call may return fewer. */
 export async function readFully(handle: Pick<FileHandle, 'read'>, path: string, offset: number, length: number): Promise<Buffer> {
   const buffer = Buffer.allocUnsafeSlow(length);

@@ -8,7 +8,7 @@
 import { createReadStream } from 'node:fs';
 import { crc32, createInflateRaw } from 'node:zlib';
 import { asError, WardenError } from '../errors.ts';
-import { openFile, type OpenFile } from './file-access.ts';
+import { type OpenFile, withFile } from './file-access.ts';
 
 const LOCAL_MAGIC = 0x04034b50;
 const CENTRAL_MAGIC = 0x02014b50;
@@ -47,13 +47,8 @@ export function isZip(start: Buffer): boolean {
  * @throws WardenError `verification-failed` when the archive is damaged, `usage` when it does not
  * contain exactly one snapshot
  */
-export async function readZip(path: string): Promise<ZipEntry> {
-  const file = await openFile(path);
-  try {
-    return await readSingleEntry(file, path);
-  } finally {
-    await file.close();
-  }
+export function readZip(path: string): Promise<ZipEntry> {
+  return withFile(path, (file) => readSingleEntry(file, path));
 }
 
 /** Yields the plain bytes of the entry. @throws WardenError `verification-failed` */

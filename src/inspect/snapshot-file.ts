@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { isAge } from '../archive/age/age.ts';
 import { decodeBytes } from '../archive/decode.ts';
 import { diskError } from '../archive/disk-errors.ts';
-import { checkedAccess, openFile } from '../archive/file-access.ts';
+import { checkedAccess, withFile } from '../archive/file-access.ts';
 import { openPath, type OpenArchive } from '../archive/open.ts';
 import { isZip, readZip, unzip } from '../archive/zip.ts';
 import { readMetas } from '../boltdb/meta.ts';
@@ -85,13 +85,8 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
   return { ...(await unpack(path, decodeBytes(stored, path, options), scratch, signal)), encrypted, compressed: true };
 }
 
-async function readFileStart(path: string): Promise<Buffer> {
-  const file = await openFile(path);
-  try {
-    return await file.read(0, Math.min(START_LENGTH, file.size));
-  } finally {
-    await file.close();
-  }
+function readFileStart(path: string): Promise<Buffer> {
+  return withFile(path, (file) => file.read(0, Math.min(START_LENGTH, file.size)));
 }
 
 /** Checks that the decoded content is a database. Errors name the compressed or encrypted file that contains it. */

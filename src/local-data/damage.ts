@@ -1,7 +1,7 @@
 /** Checks for damage that would prevent etcd from starting. An empty result does not prove that the files are intact. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFile } from '../archive/file-access.ts';
+import { openFile, withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { readHead } from '../mvcc/head.ts';
 import { readFileHead } from './files.ts';
@@ -65,14 +65,11 @@ async function checkAgainstRaftSnapshot(directory: string, database: string, wal
 async function readSnapshotIndex(wal: readonly string[]): Promise<bigint> {
   let index = 0n;
   for (const path of wal.toReversed()) {
-    const file = await openFile(path);
-    try {
-      await readLogFile(file, { before: undefined, isLast: true }, ({ type, data }) => {
+    await withFile(path, (file) =>
+      readLogFile(file, { before: undefined, isLast: true }, ({ type, data }) => {
         if (type === SNAPSHOT) index = numbersIn(data)?.get(1) ?? index;
-      });
-    } finally {
-      await file.close();
-    }
+      }),
+    );
     if (index > 0n) break;
   }
   return index;

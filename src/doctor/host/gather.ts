@@ -2,7 +2,7 @@
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { basename, join } from 'node:path';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { asError } from '../../errors.ts';
 import { type LastRun, lastRunOf } from '../../etcd/log/last-run.ts';
@@ -128,15 +128,11 @@ async function readDatabase(
   { dataDir }: DataPaths,
   signal: AbortSignal,
 ): Promise<{ readonly members: readonly StoredMember[]; readonly release: string } | undefined> {
-  const read = async () => {
-    const file = await openFile(join(dataDir, 'member/snap/db'));
-    try {
+  const read = () =>
+    withFile(join(dataDir, 'member/snap/db'), async (file) => {
       const db = await openBolt(file, signal);
       return { members: (await readStoredMembers(db, signal)).members, release: releaseOf(await readHead(db, signal)) };
-    } finally {
-      await file.close();
-    }
-  };
+    });
   return withDiskTimeout(dataDir, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
 }
 

@@ -172,19 +172,15 @@ function narrowed(group: readonly Match[], behind: ReadonlySet<EtcdInstance>): M
 /** Reads the instance's own entry in the member list of its database. */
 async function readOwnMember({ identity, effective: { readAt } }: EtcdInstance): Promise<WantedMember | undefined> {
   if (readAt === undefined) return undefined;
-  const [{ openFile }, { openBolt }, { readStoredMembers }] = await Promise.all([
+  const [{ withFile }, { openBolt }, { readStoredMembers }] = await Promise.all([
     import('../../archive/file-access.ts'),
     import('../../boltdb/bolt.ts'),
     import('../../mvcc/members.ts'),
   ]);
-  const read = async (): Promise<WantedMember | undefined> => {
-    const file = await openFile(join(readAt.dataDir, 'member/snap/db'));
-    try {
-      return (await readStoredMembers(await openBolt(file))).members.find(({ id }) => hex(id) === identity?.memberId);
-    } finally {
-      await file.close();
-    }
-  };
+  const read = (): Promise<WantedMember | undefined> =>
+    withFile(join(readAt.dataDir, 'member/snap/db'), async (file) =>
+      (await readStoredMembers(await openBolt(file))).members.find(({ id }) => hex(id) === identity?.memberId),
+    );
   // The database may be damaged, or etcd may be writing to it.
   return withDiskTimeout(readAt.dataDir, read, { timeoutMs: LOOKUP_TIMEOUT_MS }).catch(() => undefined);
 }

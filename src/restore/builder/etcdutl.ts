@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { chmod, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { readHead } from '../../mvcc/head.ts';
@@ -154,11 +154,6 @@ async function writePlain(source: RestoreSource, path: string, { signal, progres
   }
 }
 
-async function hasAlarms(path: string, signal: AbortSignal): Promise<boolean> {
-  const file = await openFile(path);
-  try {
-    return (await readHead(await openBolt(file, signal), signal)).alarms.length > 0;
-  } finally {
-    await file.close();
-  }
+function hasAlarms(path: string, signal: AbortSignal): Promise<boolean> {
+  return withFile(path, async (file) => (await readHead(await openBolt(file, signal), signal)).alarms.length > 0);
 }

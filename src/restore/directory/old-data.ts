@@ -1,6 +1,6 @@
 /** Finds out whose data `--replace` would move aside. */
 import { join } from 'node:path';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -80,11 +80,6 @@ function describe({ clusterId, members }: ClusterFacts): string {
   return `${clusterId === undefined ? 'a cluster' : `cluster ${clusterId}`}${names.length === 0 ? '' : ` (${names.toSorted().join(', ')})`}`;
 }
 
-async function readMembers(path: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
-  const file = await openFile(path);
-  try {
-    return (await readStoredMembers(await openBolt(file, signal), signal)).members;
-  } finally {
-    await file.close();
-  }
+function readMembers(path: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
+  return withFile(path, async (file) => (await readStoredMembers(await openBolt(file, signal), signal)).members);
 }

@@ -3,7 +3,7 @@
  * not that etcd starts on them.
  */
 import { join } from 'node:path';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { RestoreRecord } from '../../format/restore-record.ts';
@@ -31,8 +31,7 @@ export async function checkOffline(options: OfflineOptions): Promise<void> {
 }
 
 async function checkDatabase({ dataDir, record, cluster, scratchDirectory, encrypted, signal }: OfflineOptions): Promise<void> {
-  const file = await openFile(join(dataDir, 'member/snap/db'));
-  try {
+  await withFile(join(dataDir, 'member/snap/db'), async (file) => {
     const found = await scanDatabaseFile(file, { scratchDirectory, encrypted, signal });
     requireEqual('revision', found.revision, record.revision);
     requireEqual('compact revision', found.compactRevision, record.compactRevision);
@@ -41,15 +40,12 @@ async function checkDatabase({ dataDir, record, cluster, scratchDirectory, encry
     const { members } = await readStoredMembers(await openBolt(file, signal), signal);
     const ids = (list: readonly { readonly id: bigint }[]): string => list.map(({ id }) => hex(id)).join(', ');
     requireEqual('member list', ids(members), ids(cluster.members));
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Promise<void> {
   const expected = encodeWal(cluster.members[0]!, cluster, minor);
-  const file = await openFile(join(dataDir, 'member/wal', WAL_FILE_NAME));
-  try {
+  await withFile(join(dataDir, 'member/wal', WAL_FILE_NAME), async (file) => {
     requireEqual('size of the write-ahead log', file.size, WAL_FILE_BYTES);
     if (!(await file.read(0, expected.length, signal)).equals(expected))
       throw mismatchError('the write-ahead log does not match the new cluster');
@@ -58,9 +54,7 @@ async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Pr
       const block = await file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
       if (!block.equals(zeros.subarray(0, block.length))) throw mismatchError('the write-ahead log has data after its last record');
     }
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 function requireEqual(what: string, found: bigint | number | string, expected: number | string): void {

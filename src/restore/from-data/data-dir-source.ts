@@ -3,7 +3,7 @@
  * still has. The directory is never modified.
  */
 import { createHash } from 'node:crypto';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -205,8 +205,7 @@ async function checkDatabase(
   if (summary.head.revision === 1n && (summary.head.consistentIndex ?? 0n) === 0n && log.snapshot.index > 0)
     throw historyBroken(`it is empty, but the member has a raft snapshot at entry ${log.snapshot.index}`);
   await scanFile(database, context, options.path);
-  const file = await openFile(database);
-  try {
+  return withFile(database, async (file) => {
     const newest = await readNewestWrites(file, signal);
     const found = log.entries.length === 0 ? undefined : await checkContinuity(wal, applied, { summary, newest }, signal);
     if (found?.kind === 'other')
@@ -216,9 +215,7 @@ async function checkDatabase(
     const wholeLog = await readRaftLog(wal, 0, signal);
     const db = await openBolt(readAhead(file), signal);
     return typeof wholeLog === 'string' ? [] : await auditDatabase({ db, summary, applied }, wholeLog, signal);
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */

@@ -1,7 +1,7 @@
 /** Reads a member's data for a restore. */
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
@@ -68,13 +68,10 @@ export async function applyToCopy(
 /** Checks every page and record of a database file. @throws WardenError the errors of the integrity scan */
 export async function scanFile(path: string, { signal, progress, config }: SourceContext, name = path): Promise<void> {
   progress({ step: 'check', message: `checking the database in ${name}` });
-  const file = await openFile(path);
-  try {
+  await withFile(path, async (file) => {
     const { length: databaseBytes } = await openBolt(file, signal);
     await scanDatabaseFile(databaseOf(file, { databaseBytes }), { scratchDirectory: scratchDirectory(config), encrypted: false, signal });
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 export async function writeBase(base: RestoreSource, path: string, signal: AbortSignal): Promise<string> {

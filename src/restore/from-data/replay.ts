@@ -1,6 +1,6 @@
 /** Applies a member's raft log to a base: a database from before the damage, or what is left of the damaged one. */
 import { rm } from 'node:fs/promises';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import { createBoltWriter } from '../../boltdb/write/writer.ts';
 import { copyBucket } from '../../mvcc/copy-bucket.ts';
@@ -41,17 +41,12 @@ export interface Replayed {
   readonly etcdOrigin: string | undefined;
 }
 
-export async function withDatabase<Result>(
+export function withDatabase<Result>(
   path: string,
   signal: AbortSignal,
   use: (db: Bolt, summary: SnapshotSummary) => Promise<Result>,
 ): Promise<Result> {
-  const file = await openFile(path);
-  try {
-    return await use(await openBolt(readAhead(file), signal), await summarizeSnapshot(file, signal));
-  } finally {
-    await file.close();
-  }
+  return withFile(path, async (file) => use(await openBolt(readAhead(file), signal), await summarizeSnapshot(file, signal)));
 }
 
 /**

@@ -15,7 +15,7 @@ import { constants } from 'node:fs';
 import { copyFile, mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { openFile } from '../../archive/file-access.ts';
+import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { editBuckets } from '../../boltdb/write/edit.ts';
 import { bigEndian, readBucketEntries, membershipEdits, type SmallBucket } from '../database/cluster.ts';
@@ -107,15 +107,12 @@ export async function replaceBuckets(path: string, buckets: readonly SmallBucket
   }
 }
 
-export async function readMemberBuckets(path: string, signal: AbortSignal): Promise<SmallBucket[]> {
-  const file = await openFile(path);
-  try {
+export function readMemberBuckets(path: string, signal: AbortSignal): Promise<SmallBucket[]> {
+  return withFile(path, async (file) => {
     const db = await openBolt(file, signal);
     const entries = await Promise.all(MEMBER_BUCKETS.map((name) => readBucketEntries(db, name, signal)));
     return MEMBER_BUCKETS.map((name, index) => ({ name, entries: entries[index]! }));
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 const MEMBER_BUCKETS = ['members', 'members_removed'] as const;
