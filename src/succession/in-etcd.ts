@@ -42,13 +42,8 @@ export async function readSuccession(access: ClusterAccess, endpoint: string, op
   return { clusterId, own: records.findLast(({ successor }) => successor === clusterId), records };
 }
 
-/** Writes the record of a recovery into its successor. Repeating the call changes nothing. */
-export function writeSuccession(access: ClusterAccess, succession: Succession, options: KeyOptions): Promise<void> {
-  return writeSuccessions(access, succession.successor, [succession], options);
-}
-
 /**
- * Adds to the key whatever the records know beyond it.
+ * Adds to the key whatever the records know beyond it. Repeating the call changes nothing.
  * @param clusterId in hex; endpoints of other clusters are not written to
  * @throws WardenError if that cluster does not accept the write
  */

@@ -9,7 +9,7 @@ import { segmentKey } from '../changes/segments/segments.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { listSuccessions, publishSuccession, withdrawSuccession } from './in-stores.ts';
+import { listSuccessions, publishSuccessions } from './in-stores.ts';
 import { watchStoredWrites } from './stored-writes.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.000Z');
@@ -26,10 +26,13 @@ test('a record reaches each store once, and a store that is down is only reporte
   const [record, context] = [sampleSuccession(), contextOf()];
   bucket.fail('list', DOWN);
   for (let round = 0; round < 2; round += 1)
-    expect(await publishSuccession([disk, bucket], record, context)).toEqual([{ store: 'disk' }, { store: 'bucket', error: DOWN }]);
+    expect(await publishSuccessions([disk, bucket], record.cluster, [record], context)).toEqual([
+      { store: 'disk' },
+      { store: 'bucket', error: DOWN },
+    ]);
   expect([...disk.objects.keys()].map((key) => key.split('-')[1])).toEqual(['restore', 'succession']);
-  await withdrawSuccession([disk], record, context);
-  await publishSuccession([disk], record, context);
+  await publishSuccessions([disk], record.cluster, [{ ...record, withdrawn: true }], context);
+  await publishSuccessions([disk], record.cluster, [record], context);
   expect(await listSuccessions([disk, bucket], 'prod', context)).toEqual({
     records: [{ ...record, withdrawn: true }],
     unreachable: [{ store: 'bucket', error: DOWN }],

@@ -45,26 +45,8 @@ export async function peekSuccessions({ name, backup }: ClusterConfig, context: 
   return mergeSuccessions(results.flatMap((result) => (result.status === 'fulfilled' ? result.value.records : [])));
 }
 
-/** Writes the record to each store that lacks it. Backups of the successor are accepted from then on. */
-export function publishSuccession(
-  stores: readonly Store[],
-  succession: Succession,
-  context: StoresContext,
-): Promise<readonly FactOutcome[]> {
-  return publishSuccessions(stores, succession.cluster, [succession], context);
-}
-
-/** Makes the predecessor the accepted cluster again, and supersedes the successor. */
-export function withdrawSuccession(
-  stores: readonly Store[],
-  succession: Succession,
-  context: StoresContext,
-): Promise<readonly FactOutcome[]> {
-  return publishSuccession(stores, { ...succession, withdrawn: true }, context);
-}
-
 /**
- * Writes to each store whatever the records know beyond it.
+ * Writes to each store whatever the records know beyond it. Backups of a successor are accepted from then on.
  * @param cluster the name under which this host backs the cluster up; a recovery without configuration may have used another
  */
 export function publishSuccessions(

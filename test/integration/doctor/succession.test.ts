@@ -13,7 +13,7 @@ import { hex } from '../../../src/etcd/ids.ts';
 import { successionKey } from '../../../src/etcd/kv/own-keys.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import { findJoinRefusal } from '../../../src/succession/contest.ts';
-import { readSuccession, writeSuccession, writeSuccessions } from '../../../src/succession/in-etcd.ts';
+import { readSuccession, writeSuccessions } from '../../../src/succession/in-etcd.ts';
 import { newSuccession } from '../../../src/succession/record.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
@@ -55,7 +55,7 @@ async function recoverOnFirst(cluster: Cluster, lost: readonly Member[], clockAh
   const ids = { predecessor: hex(old.clusterId), successor: hex((await m1.status()).clusterId) };
   const recovery = { cluster: 'default', ...ids, source: { kind: 'survivor', revision }, revision, members: old.members };
   const record = newSuccession({ ...recovery, lost: ['m2', 'm3'] }, new Date(Date.now() + clockAheadMs));
-  await writeSuccession(access, record, key);
+  await writeSuccessions(access, record.successor, [record], key);
   return {
     ...ids,
     record,
