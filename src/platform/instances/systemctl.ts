@@ -1,5 +1,5 @@
 /** Asks systemd how it has loaded a unit. That can differ from the files until `systemctl daemon-reload`. */
-import { execFile } from 'node:child_process';
+import { runTool } from '../start/tools.ts';
 import type { Service } from './unit-files.ts';
 import { splitWords } from './unit-syntax.ts';
 
@@ -11,19 +11,18 @@ export interface LoadedUnit {
   readonly isStale: boolean;
 }
 
-const SYSTEMCTL_TIMEOUT_MS = 5_000;
 const PROPERTIES =
   'LoadState,ActiveState,NeedDaemonReload,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,RootDirectory,RootImage,BindPaths,StateDirectory,Type';
 
 /** @returns undefined if systemd does not run or does not respond */
 export async function showUnit(unit: string, signal: AbortSignal): Promise<LoadedUnit | undefined> {
-  const output = await querySystemctl(['show', unit, '--no-pager', `--property=${PROPERTIES}`], signal);
-  const lines = (output ?? '').split('\n');
+  const { stdout: output } = await runTool(['systemctl', 'show', unit, '--no-pager', `--property=${PROPERTIES}`], signal);
+  const lines = output.split('\n');
   const valuesOf = (name: string): string[] =>
     lines.flatMap((line) => (line.startsWith(`${name}=`) ? line.slice(name.length + 1) || [] : []));
   const [[loadState], [activeState]] = [valuesOf('LoadState'), valuesOf('ActiveState')];
   // The arguments are joined with spaces, without quotes. The first is the process name, which can differ from the path.
-  const [, path, argv] = /^ExecStart=\{ (?:path=(.*?) ; )?argv\[\]=([^]*?) ; ignore_errors=/m.exec(output ?? '') ?? [];
+  const [, path, argv] = /^ExecStart=\{ (?:path=(.*?) ; )?argv\[\]=([^]*?) ; ignore_errors=/m.exec(output) ?? [];
   // In a chroot, systemctl prints a notice and exits with 0.
   if (loadState === undefined && argv === undefined) return undefined;
   const [name = '', ...args] = argv?.split(' ') ?? [];
@@ -46,14 +45,9 @@ export async function showUnit(unit: string, signal: AbortSignal): Promise<Loade
 
 /** Lists the instances of a template that were started without being enabled. */
 export async function listLoadedInstances(template: string, signal: AbortSignal): Promise<string[]> {
-  const output = await querySystemctl(['list-units', '--all', '--plain', '--no-legend', '--no-pager', template.replace('@', '@*')], signal);
-  return output?.match(/^\S+@\S+\.service\b/gm) ?? [];
-}
-
-async function querySystemctl(args: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  const { promise, resolve } = Promise.withResolvers<string | undefined>();
-  execFile('systemctl', [...args], { signal, timeout: SYSTEMCTL_TIMEOUT_MS }, (_, stdout) => resolve(stdout || undefined));
-  const output = await promise;
-  signal.throwIfAborted();
-  return output;
+  const { stdout: output } = await runTool(
+    ['systemctl', 'list-units', '--all', '--plain', '--no-legend', '--no-pager', template.replace('@', '@*')],
+    signal,
+  );
+  return output.match(/^\S+@\S+\.service\b/gm) ?? [];
 }
