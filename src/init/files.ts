@@ -3,6 +3,7 @@ import { lstat, readFile, readlink, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
+import { succeeds } from '../util/waiting.ts';
 
 export type NewFile =
   /** Only root can read a secret. */
@@ -15,10 +16,7 @@ export async function readState(file: NewFile): Promise<'missing' | 'same' | 'di
 }
 
 export function exists(path: string): Promise<boolean> {
-  return lstat(path).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(lstat(path));
 }
 
 /**

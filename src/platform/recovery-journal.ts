@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { succeeds } from '../util/waiting.ts';
 
 export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
 
@@ -64,10 +65,5 @@ async function readHead(path: string): Promise<JournalHead | undefined> {
 
 async function isListening(path: string): Promise<boolean> {
   const socket = connect(path);
-  return once(socket, 'connect')
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
+  return succeeds(once(socket, 'connect')).finally(() => socket.destroy());
 }

@@ -22,6 +22,14 @@ export async function orAbort<T>(promise: Promise<T> | T, signal: AbortSignal): 
   }
 }
 
+/** Waits for the work, and drops its result or error. */
+export function succeeds(work: Promise<unknown>): Promise<boolean> {
+  return work.then(
+    () => true,
+    () => false,
+  );
+}
+
 /** Creates a rate limiter. Call it after each block: it waits until the average rate is low enough. A rate of 0 means no limit. */
 export function createRateLimiter(bytesPerSecond: number): (bytes: number, signal: AbortSignal) => Promise<void> {
   const start = performance.now();

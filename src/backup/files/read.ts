@@ -9,6 +9,7 @@ import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar
 import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
+import { succeeds } from '../../util/waiting.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -126,10 +127,7 @@ export class FilesReader {
   }
 
   async #isEtcdData(directory: string): Promise<boolean> {
-    return this.#abortable(lstat(join(directory, 'member', 'snap', 'db'))).then(
-      () => true,
-      () => false,
-    );
+    return succeeds(this.#abortable(lstat(join(directory, 'member', 'snap', 'db'))));
   }
 
   async *#entry({ path, stats, target }: FoundEntry): AsyncGenerator<Buffer> {

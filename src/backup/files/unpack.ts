@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import type { TarEntry } from '../../archive/tar.ts';
 import { WardenError } from '../../errors.ts';
+import { succeeds } from '../../util/waiting.ts';
 import { READ_LIMITS } from './read.ts';
 
 export type FileEntry = TarEntry & { readonly content: Buffer };
@@ -168,10 +169,7 @@ async function restoreAttributes(path: string, entry: TarEntry, setOwner: ApplyA
 async function restoreOwner(path: string, { uid, gid }: TarEntry): Promise<boolean> {
   const now = await lstat(path);
   if (now.uid === uid && now.gid === gid) return true;
-  return lchown(path, uid, gid).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(lchown(path, uid, gid));
 }
 
 function secondsOf({ modifiedNs }: TarEntry): number {

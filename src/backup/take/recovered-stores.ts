@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorDetails } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
+import { succeeds } from '../../util/waiting.ts';
 import type { UploadResult } from './attempt.ts';
 import { type UnavailableStore, SLOW_STORE_GRACE_MS } from './destinations.ts';
 
@@ -28,10 +29,7 @@ export function uploadToRecovered(
   return unavailable.map(async ({ store, error }): Promise<UploadResult> => {
     while (await pause(pauseMs, stopSignal)) {
       const signal = AbortSignal.any([stopSignal, AbortSignal.timeout(SLOW_STORE_GRACE_MS)]);
-      const hasRecovered = await store.check(neededBytes, { signal }).then(
-        () => true,
-        () => false,
-      );
+      const hasRecovered = await succeeds(store.check(neededBytes, { signal }));
       if (hasRecovered && !stopSignal.aborted) return await upload(store);
     }
     return { store: store.name, outcome: 'failed', error: errorDetails(error) };

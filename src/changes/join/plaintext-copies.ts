@@ -4,6 +4,7 @@
  */
 import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { succeeds } from '../../util/waiting.ts';
 import { encodeEnd, encodeHeader, readEntries, readPrefix, type SegmentEntry } from '../segments/frames.ts';
 
 export const JOINING_DIRECTORY = 'joining';
@@ -52,10 +53,7 @@ export async function readPlainCopy(directory: string, segmentKey: string): Prom
 }
 
 export async function hasPlainCopy(directory: string, segmentKey: string): Promise<boolean> {
-  return stat(pathOf(directory, segmentKey)).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(stat(pathOf(directory, segmentKey)));
 }
 
 function pathOf(directory: string, segmentKey: string): string {

@@ -2,6 +2,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
+import { succeeds } from '../../util/waiting.ts';
 import { certificatesIn, isForClients, isIssuedBy, isNamed } from './certificates.ts';
 import { isInOwnNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
@@ -50,14 +51,7 @@ async function findCertificates({ effective, label }: EtcdInstance, url: string,
     const { ca, cert, key } = candidate;
     const paths = [ca, cert, key].filter((path) => path !== undefined);
     if ((await Promise.all(paths.map((path) => isMissing(join(root, path))))).includes(true)) continue;
-    const readable = await Promise.all(
-      paths.map((path) =>
-        access(join(root, path), constants.R_OK).then(
-          () => true,
-          () => false,
-        ),
-      ),
-    );
+    const readable = await Promise.all(paths.map((path) => succeeds(access(join(root, path), constants.R_OK))));
     if (readable.includes(false)) denied ??= paths[readable.indexOf(false)];
     else if (await isAccepted(candidate, root))
       return { connection: { endpoints: [url], caFile: ca, ...(cert && key ? { certFile: cert, keyFile: key } : {}) } };

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { succeeds } from '../../util/waiting.ts';
 import type { FileView } from './types.ts';
 
 /** Units, manifests and configuration files have a few KiB. */
@@ -41,10 +42,7 @@ export function isMissing(path: string): Promise<boolean> {
 }
 
 export function exists(path: string): Promise<boolean> {
-  return stat(path).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(stat(path));
 }
 
 /** Whether two paths name the same file, also through symlinks and bind mounts. */

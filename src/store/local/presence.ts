@@ -7,6 +7,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/object-keys.ts';
+import { succeeds } from '../../util/waiting.ts';
 import type { StoreNote } from '../types.ts';
 import { walk } from './list.ts';
 import {
@@ -155,12 +156,7 @@ export function startPresence(
  * @returns the previous state, or undefined if there was none
  */
 export async function acceptStore(path: string, stateFile: StoreStateFile): Promise<StoreState | undefined> {
-  const isPresent = await startPresence(path, { stateFile })
-    .confirm(await resolveRoot(path).catch(() => undefined))
-    .then(
-      () => true,
-      () => false,
-    );
+  const isPresent = await succeeds(startPresence(path, { stateFile }).confirm(await resolveRoot(path).catch(() => undefined)));
   const before = await stateFile.read();
   if (isPresent || before === undefined || before.covered.length === 0) await stateFile.forget();
   else await stateFile.write({ ...before, manifests: [] });
@@ -180,10 +176,7 @@ async function buildRecoveryHint(root: string, path: string, mountOf: (directory
 }
 
 async function objectExists(root: string, key: string): Promise<boolean> {
-  return lstat(join(root, key)).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(lstat(join(root, key)));
 }
 
 /** Searches only cluster directories. Others, such as `lost+found`, may be unreadable. */
