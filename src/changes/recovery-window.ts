@@ -3,6 +3,7 @@
  * computed from the names of stored objects, so every host that can list the stores gets the same result.
  */
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import { compareBigints } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
 export interface TimedRevision {
@@ -128,8 +129,8 @@ export function revisionClock(
     (doubt === undefined ? manifest.marks : []).map(({ time, revision }) => ({ timeMs: Date.parse(time), revision: BigInt(revision) })),
   );
   // A segment is stored after its last change: seconds later, or hours later if it was joined.
-  const known = [...seen, ...segments.map(({ last, storedMs }) => ({ timeMs: storedMs, revision: last }))].toSorted((a, b) =>
-    a.revision < b.revision ? -1 : a.revision > b.revision ? 1 : a.timeMs - b.timeMs,
+  const known = [...seen, ...segments.map(({ last, storedMs }) => ({ timeMs: storedMs, revision: last }))].toSorted(
+    (a, b) => compareBigints(a.revision, b.revision) || a.timeMs - b.timeMs,
   );
   /** For each mark, the earliest time among it and all following marks. */
   const earliest: number[] = [];

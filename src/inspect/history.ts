@@ -1,5 +1,6 @@
 /** Merges the changes to one key from one or more backups with the same history. */
 import type { RevisionMark } from '../format/types.ts';
+import { compareBigints } from '../util/values.ts';
 import type { KeyEntry, KeyRevision } from './types.ts';
 
 /** The interval in which a revision was written: later than `after`, and no later than `before`. Times are RFC 3339. */
@@ -34,7 +35,9 @@ export function mergeHistory(known: readonly KnownChanges[], marks: readonly Rev
       else line.heldBy.push(name);
     }
   }
-  const ordered = [...lines.values()].sort((a, b) => compare(a.revision.main, b.revision.main) || compare(a.revision.sub, b.revision.sub));
+  const ordered = [...lines.values()].sort(
+    (a, b) => compareBigints(a.revision.main, b.revision.main) || compareBigints(a.revision.sub, b.revision.sub),
+  );
   const brackets = bracketsOf(marks);
   return ordered.map(({ revision, heldBy }) => ({ revision, heldBy, when: brackets(revision.main) }));
 }
@@ -54,8 +57,4 @@ function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBrack
     }
     return { after, before };
   };
-}
-
-function compare(a: bigint, b: bigint): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -1,4 +1,6 @@
 import { closest } from '../util/suggestions.ts';
+import { isObject } from './json.ts';
+import { listOf } from './manifest-draft.ts';
 import { type Row, TABLE } from './resources-table.ts';
 import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
 
@@ -200,9 +202,5 @@ function normalizeName(name: string): string {
 }
 
 function objectOf(value: Json | undefined): JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as JsonObject) : {};
-}
-
-function listOf(value: Json | undefined): readonly Json[] {
-  return Array.isArray(value) ? (value as readonly Json[]) : [];
+  return isObject(value) ? value : {};
 }

@@ -6,6 +6,7 @@
  * same from 3.4 to 3.7 unless noted.
  */
 import type { Bolt, Bucket } from '../boltdb/bolt.ts';
+import { maxOf } from '../util/values.ts';
 import { notEtcd } from './errors.ts';
 import { expectWire, invalid, readFields, readUint64, VARINT } from './protobuf.ts';
 import { encodeRevision, isRevision, mainOf } from './revision.ts';
@@ -67,10 +68,10 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
   return {
     // After a compaction of everything, or a restore that bumped the revision, the current revision
     // has no record.
-    revision: max(last, finished, scheduled, 1n),
+    revision: maxOf(last, finished, scheduled, 1n),
     // A scheduled compaction counts: etcd rejects older reads from then on, and resumes the
     // compaction after a restart.
-    compactRevision: max(scheduled, finished),
+    compactRevision: maxOf(scheduled, finished, 0n),
     compactionFinished: (await hasRecordNear(records, finished, signal)) ? finished : 0n,
     consistentIndex: await readInteger(meta, 'consistent_index', signal),
     term,
@@ -87,7 +88,7 @@ export async function readMetaBucket(db: Bolt, signal?: AbortSignal): Promise<Pi
   if (meta === undefined) throw notEtcd('bucket "meta" is missing');
   const read = async (name: string): Promise<bigint> => parseMainRevision(await meta.get(Buffer.from(name), signal), name);
   return {
-    compactRevision: max(await read('scheduledCompactRev'), await read('finishedCompactRev')),
+    compactRevision: maxOf(await read('scheduledCompactRev'), await read('finishedCompactRev'), 0n),
     consistentIndex: await readInteger(meta, 'consistent_index', signal),
   };
 }
@@ -138,8 +139,4 @@ function parseMainRevision(bytes: Buffer | undefined, what: string): bigint {
   if (bytes === undefined) return 0n;
   if (!isRevision(bytes)) throw notEtcd(`${what} (${bytes.length} bytes) is not a revision`);
   return mainOf(bytes);
-}
-
-function max(...values: readonly bigint[]): bigint {
-  return values.reduce((highest, value) => (value > highest ? value : highest), 0n);
 }

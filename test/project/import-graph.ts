@@ -47,6 +47,7 @@ const PLAIN_FILES = new Set([
   'util/ssh-fields.ts',
   'config/types.ts',
   'util/units.ts',
+  'util/values.ts',
   'etcd/cluster/voters.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',

@@ -1,7 +1,7 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
 import { isImported, isProved, type Backup } from '../../catalog/types.ts';
 
-/** One day in UTC. Days without a backup or drill are omitted. */
+/** One day in UTC. The inventory omits days without a backup or drill. */
 export interface TimelineDay {
   /** In ms since the epoch. */
   readonly startMs: number;

@@ -3,6 +3,7 @@
  * a lower revision means older data. Where timestamps contradict that order, src/catalog/history/time-uncertainty.ts determines which of
  * them are uncertain.
  */
+import { compareBigints } from '../../util/values.ts';
 import { withTimeBounds, type TimeBounded } from './time-uncertainty.ts';
 import { isImported, type Backup } from '../types.ts';
 
@@ -29,7 +30,7 @@ export function sortByDataAge<T extends Listed>(
     .sort(
       (a, b) =>
         Number(b.undated === true) - Number(a.undated === true) ||
-        (a.undated === true ? compare(BigInt(a.manifest.revision), BigInt(b.manifest.revision)) : 0) ||
+        (a.undated === true ? compareBigints(BigInt(a.manifest.revision), BigInt(b.manifest.revision)) : 0) ||
         a.asOfMs - b.asOfMs ||
         (a.id < b.id ? -1 : 1),
     );
@@ -113,13 +114,13 @@ function byContent<T extends Listed>(backups: readonly T[]): T[] {
       index: BigInt(backup.manifest.history?.raftIndex ?? 0),
     }))
     .sort(
-      (a, b) => a.stretch - b.stretch || compare(a.revision, b.revision) || compare(a.index, b.index) || a.backup.timeMs - b.backup.timeMs,
+      (a, b) =>
+        a.stretch - b.stretch ||
+        compareBigints(a.revision, b.revision) ||
+        compareBigints(a.index, b.index) ||
+        a.backup.timeMs - b.backup.timeMs,
     )
     .map(({ backup }) => backup);
-}
-
-function compare(a: bigint, b: bigint): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /**

@@ -10,6 +10,7 @@
 import type { RandomBytes } from '../../format/ids.ts';
 import { isLineage, isSuffix, newSuffix } from '../../format/ids.ts';
 import type { Store } from '../../store/types.ts';
+import { compareBigints } from '../../util/values.ts';
 
 export interface Segment {
   readonly key: string;
@@ -98,5 +99,5 @@ export function chooseSegments<S extends RevisionRange>(segments: readonly S[], 
 }
 
 function byFirst(a: RevisionRange, b: RevisionRange): number {
-  return a.first < b.first ? -1 : a.first > b.first ? 1 : a.last < b.last ? -1 : a.last > b.last ? 1 : 0;
+  return compareBigints(a.first, b.first) || compareBigints(a.last, b.last);
 }

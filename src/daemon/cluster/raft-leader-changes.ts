@@ -11,8 +11,9 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isRecord } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
-import { isRecord, isTime, stateFile, type StateFile } from './state-files.ts';
+import { isTime, stateFile, type StateFile } from './state-files.ts';
 
 export interface LeaderChange {
   /** When the daemon observed the change, in Unix milliseconds. */

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { asError } from '../../errors.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
 
@@ -83,10 +84,6 @@ function isDrill(value: unknown): boolean {
   if (!isRecord(value) || !isTime(value['atMs'])) return false;
   const { outcome, level } = value;
   return ['ok', 'failed', 'inconclusive'].includes(String(outcome)) && [undefined, 'started', 'offline'].includes(level as undefined);
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isRange(value: unknown): value is Range {

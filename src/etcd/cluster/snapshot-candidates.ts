@@ -2,6 +2,7 @@
  * Ranks the members as snapshot sources. Every member that responds is a candidate, because a poor backup is better
  * than none. The manifest lists the drawbacks.
  */
+import { maxOf } from '../../util/values.ts';
 import { bugAffecting } from '../known-bugs.ts';
 import { loadBalancerWarningPrefix } from '../../format/released-texts.ts';
 import { hex } from '../ids.ts';
@@ -23,7 +24,7 @@ const WEIGHT = { role: 1, learner: 2, badRelease: 4, lagging: 8, leaderless: 16,
  */
 export function chooseMembers(view: ClusterView, preference: string): Candidate[] {
   const statuses = statusesOf(view);
-  const highestIndex = statuses.reduce((index, status) => max(index, max(status.raftIndex, status.raftAppliedIndex)), 0n);
+  const highestIndex = statuses.reduce((index, status) => maxOf(index, status.raftIndex, status.raftAppliedIndex), 0n);
   const rated = statuses.map((status) => ({
     status,
     drawbacks: drawbacksOf(status, { view, statuses, highestIndex, preference }),
@@ -116,8 +117,4 @@ function matchesPreference(status: MemberStatus, preference: string): boolean {
 
 function roleWithArticle(role: string): string {
   return role === 'leader' ? 'the leader' : `a ${role}`;
-}
-
-function max(a: bigint, b: bigint): bigint {
-  return a > b ? a : b;
 }

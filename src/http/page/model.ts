@@ -1,4 +1,5 @@
 /** The data of the status page. The daemon fills it in from state that it already has, so a request never calls etcd or a store. */
+import type { TimelineDay } from '../../backup/inventory/timeline.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 
 /** Times are in milliseconds since the Unix epoch. */
@@ -65,15 +66,8 @@ export interface PageCluster {
   readonly role: 'leader' | 'standby' | 'alone' | 'watcher' | 'undecided' | undefined;
 }
 
-/** One day in UTC, oldest first. */
-export interface PageDay {
-  readonly startMs: number;
-  readonly backups: number;
-  /** The number of partial or damaged backups. */
-  readonly faulty: number;
-  readonly proved: number;
-  readonly drill: 'ok' | 'failed' | undefined;
-}
+/** The page has one for each day, oldest first. */
+export type PageDay = TimelineDay;
 
 export interface PageStore {
   readonly name: string;

@@ -4,6 +4,7 @@
  */
 import { isKubernetesKey as isKeyOfApiServer, isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { type Cursor, readBytes, readTag, skipValue } from '../../mvcc/protobuf.ts';
+import { isRecord } from '../../util/values.ts';
 
 export interface KubernetesObject {
   readonly apiVersion: string;
@@ -84,10 +85,6 @@ export function kubernetesInJson(value: unknown): KubernetesObject | undefined {
   if (typeof apiVersion !== 'string' || typeof kind !== 'string') return undefined;
   const meta = isRecord(metadata) ? metadata : {};
   return { apiVersion, kind, namespace: stringOr(meta['namespace']), name: stringOr(meta['name']) };
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function stringOr(value: unknown): string {

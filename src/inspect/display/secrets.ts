@@ -2,7 +2,8 @@
  * Masks Kubernetes Secrets, detected by key or kind, and the RKE2 and k3s keys under `/bootstrap/`. When in doubt, a
  * value is masked, because a single flag reveals it.
  */
-import { isRecord, parseKubernetes } from './kubernetes.ts';
+import { isRecord } from '../../util/values.ts';
+import { parseKubernetes } from './kubernetes.ts';
 
 /** `secrets` as the first or second segment (`/registry/secrets/`), or anywhere before a namespace and a name. */
 const SECRET_KEY = /^\/*(?:[^/]+\/+)?secrets\/|(?:^|\/)secrets\/+[^/]+\/+[^/]|^\/*bootstrap\//u;

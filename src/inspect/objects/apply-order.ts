@@ -1,5 +1,6 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
-import { isObject, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject } from '../../kubernetes/json.ts';
+import { listOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
 
 /** Dependencies come first. */

@@ -8,6 +8,7 @@ import { readSegments, type ReadSegmentOptions } from '../../changes/segments/re
 import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { WardenError } from '../../errors.ts';
+import { maxOf } from '../../util/values.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
 
@@ -72,7 +73,7 @@ async function findConflicts(
   const conflicts: Conflict[] = [];
   for (const other of usable.filter((each) => !chosen.includes(each)))
     for (const each of chosen) {
-      const common = { first: maximum(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
+      const common = { first: maxOf(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
       if (common.first > common.last) continue;
       const revision = await findFirstDifference(readSegments([each], options), readSegments([other], options), common);
       if (revision !== undefined) conflicts.push({ revision, chosen: each, other });
@@ -119,10 +120,6 @@ async function readHashRevisions(segment: StoredSegment, options: ReadSegmentOpt
     if (error instanceof WardenError && (error.code === 'changes-damaged' || error.code === 'not-signed')) return undefined;
     throw error;
   }
-}
-
-function maximum(...values: readonly bigint[]): bigint {
-  return values.reduce((a, b) => (a > b ? a : b));
 }
 
 function minimum(...values: readonly bigint[]): bigint {

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseKey } from '../../format/object-keys.ts';
+import { isRecord } from '../../util/values.ts';
 import { compareKeys } from '../keys.ts';
 import { readSmallFile, replaceSmallFile } from './small-file.ts';
 
@@ -125,8 +126,4 @@ function asDirectory(value: unknown): KnownDirectory | undefined {
   const { mount, manifests } = value;
   if (typeof mount !== 'string' || !Array.isArray(manifests) || !manifests.every((key) => typeof key === 'string')) return undefined;
   return { mount, manifests };
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
