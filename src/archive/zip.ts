@@ -7,8 +7,9 @@
  */
 import { createReadStream } from 'node:fs';
 import { crc32, createInflateRaw } from 'node:zlib';
+import type { RandomAccess } from '../boltdb/random-access.ts';
 import { asError, WardenError } from '../errors.ts';
-import { type OpenFile, withFile } from './file-access.ts';
+import { withFile } from './file-access.ts';
 
 const LOCAL_MAGIC = 0x04034b50;
 const CENTRAL_MAGIC = 0x02014b50;
@@ -84,7 +85,7 @@ export async function* unzip(path: string, entry: ZipEntry, signal: AbortSignal)
   if (sum !== entry.crc32) throw damaged(path, `${entry.name} does not match its CRC32`);
 }
 
-async function readSingleEntry(file: OpenFile, path: string): Promise<ZipEntry> {
+async function readSingleEntry(file: RandomAccess, path: string): Promise<ZipEntry> {
   const { offset, length, entries } = await locateDirectory(file, path);
   if (length > MAX_DIRECTORY_LENGTH || offset + length > file.size) throw damaged(path, 'its central directory is outside the file');
   const directory = await file.read(offset, length);
@@ -109,7 +110,7 @@ async function readSingleEntry(file: OpenFile, path: string): Promise<ZipEntry> 
   return readEntry(file, path, only.central, only.name);
 }
 
-async function locateDirectory(file: OpenFile, path: string): Promise<{ offset: number; length: number; entries: number }> {
+async function locateDirectory(file: RandomAccess, path: string): Promise<{ offset: number; length: number; entries: number }> {
   const from = Math.max(0, file.size - END_SEARCH_LENGTH);
   const tail = await file.read(from, file.size - from);
   let at = tail.length - END_LENGTH;
@@ -130,7 +131,7 @@ async function locateDirectory(file: OpenFile, path: string): Promise<{ offset: 
   };
 }
 
-async function readEntry(file: OpenFile, path: string, central: Buffer, name: string): Promise<ZipEntry> {
+async function readEntry(file: RandomAccess, path: string, central: Buffer, name: string): Promise<ZipEntry> {
   const method = central.readUInt16LE(10);
   if (central.readUInt16LE(8) & 1)
     throw new WardenError('usage', `${name} in ${path} is encrypted`, { hint: 'unzip it with its password first' });
