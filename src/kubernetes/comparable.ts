@@ -6,8 +6,7 @@
 import { WardenError } from '../errors.ts';
 import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
 import { messageOfKind } from './fields.ts';
-import { isObject } from './json.ts';
-import { Draft } from './manifest-draft.ts';
+import { Draft, isObject } from './manifest-draft.ts';
 import { MessageReader } from './message-reader.ts';
 import { contentsOf, recordsIn } from './field-records.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';

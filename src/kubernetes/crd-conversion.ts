@@ -1,5 +1,4 @@
-import { isObject } from './json.ts';
-import { type Draft, listOf } from './manifest-draft.ts';
+import { type Draft, isObject, listOf } from './manifest-draft.ts';
 import type { Json, JsonObject } from './types.ts';
 
 const V1BETA1 = 'apiextensions.k8s.io/v1beta1';

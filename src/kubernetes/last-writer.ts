@@ -1,8 +1,7 @@
 import { WardenError } from '../errors.ts';
 import { readInt64, VARINT } from '../mvcc/protobuf.ts';
 import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
-import { isObject } from './json.ts';
-import { listOf, textOf } from './manifest-draft.ts';
+import { isObject, listOf, textOf } from './manifest-draft.ts';
 import { contentsOf, recordsIn } from './field-records.ts';
 
 /** The field numbers of `runtime.Unknown.raw`, the metadata of every kind, and `ObjectMeta.managedFields`. */

@@ -1,4 +1,3 @@
-import { isObject } from './json.ts';
 import type { Json, JsonObject } from './types.ts';
 
 /** The path segment that matches all elements of a list. */
@@ -64,6 +63,10 @@ export class Draft {
     });
     return removed;
   }
+}
+
+export function isObject(value: Json | undefined): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 export function partOf(root: Json | undefined, ...path: readonly string[]): Json | undefined {

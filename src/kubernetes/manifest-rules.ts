@@ -3,8 +3,7 @@
  * resources that may no longer exist or may now belong to another object.
  */
 import { convertCrd } from './crd-conversion.ts';
-import { isObject } from './json.ts';
-import { type Draft, EACH, listOf, textOf } from './manifest-draft.ts';
+import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
 import type { Json, StoredObject } from './types.ts';
 
 type Rule = (draft: Draft) => void;

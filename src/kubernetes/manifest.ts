@@ -1,6 +1,5 @@
 /** Converts a stored object to a manifest that `kubectl apply` accepts in a cluster where the object does not exist. */
-import { isObject } from './json.ts';
-import { Draft, textOf } from './manifest-draft.ts';
+import { Draft, isObject, textOf } from './manifest-draft.ts';
 import { rulesFor } from './manifest-rules.ts';
 import { toServedVersion } from './served-version.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';

@@ -1,7 +1,6 @@
 /** Reads Kubernetes manifests in the forms that users supply: YAML or JSON, one object, several documents, or a list from `kubectl get`. */
 import { asError, usageError } from '../errors.ts';
-import { isObject } from './json.ts';
-import { listOf, textOf } from './manifest-draft.ts';
+import { isObject, listOf, textOf } from './manifest-draft.ts';
 import { readYamlDocuments } from './read-yaml.ts';
 import type { Json, JsonObject } from './types.ts';
 

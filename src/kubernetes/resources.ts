@@ -1,6 +1,5 @@
 import { closest } from '../util/suggestions.ts';
-import { isObject } from './json.ts';
-import { listOf } from './manifest-draft.ts';
+import { isObject, listOf } from './manifest-draft.ts';
 import { type Row, TABLE } from './resources-table.ts';
 import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
 

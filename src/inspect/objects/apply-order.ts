@@ -1,6 +1,5 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
-import { isObject } from '../../kubernetes/json.ts';
-import { listOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
 
 /** Dependencies come first. */

@@ -1,7 +1,6 @@
 /** Finds the static pods that run etcd, including those whose manifest was moved out to stop it. */
 import { basename, join } from 'node:path';
-import { isObject } from '../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { parseYaml } from '../settings.ts';
 import { withReferences } from '../statefulset/environment.ts';

@@ -1,6 +1,5 @@
 /** Resolves the environment variables of a container in one pod of a StatefulSet. */
-import { isObject } from '../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { unknown } from './unknown-values.ts';
 

@@ -1,8 +1,7 @@
 /** Reads how a StatefulSet runs etcd: the settings and volumes of each pod. */
 import { basename } from 'node:path/posix';
 import { usageError } from '../../errors.ts';
-import { isObject } from '../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { type Variables, variablesOf, withReferences } from './environment.ts';

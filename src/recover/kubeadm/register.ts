@@ -1,8 +1,7 @@
 /** Completes a rebuilt control plane through its API. Each change is made only if it is still missing. */
 import { parseDocument } from 'yaml';
 import { asError, WardenError } from '../../errors.ts';
-import { isObject } from '../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { type ApiServerManifest, readLocalConnection } from './api-server.ts';

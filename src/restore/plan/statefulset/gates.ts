@@ -1,6 +1,5 @@
 /** Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. This module is pure. */
-import { isObject } from '../../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, podOf, unitOf } from '../../../platform/statefulset/read.ts';

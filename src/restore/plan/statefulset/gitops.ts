@@ -6,8 +6,7 @@
  * Flux, `spec.suspend`. Flux reverts changes made
  * with kubectl, unless they use the field manager of the Flux CLI.
  */
-import { isObject } from '../../../kubernetes/json.ts';
-import { partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { command } from '../../../util/quote.ts';
 

@@ -4,8 +4,7 @@
  * tolerations are the only scheduling constraints that are copied.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject } from '../../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
 import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../../platform/sidecar/pod.ts';
 import type { PodVolumeMount } from '../../../platform/statefulset/read.ts';

@@ -1,7 +1,6 @@
 /** Defines which Jobs a plan needs and what they run. */
 import { dirname } from 'node:path/posix';
-import { isObject } from '../../../kubernetes/json.ts';
-import { listOf, partOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { type EtcdStatefulSet, podOf } from '../../../platform/statefulset/read.ts';
 import { unknownIn } from '../../../platform/statefulset/unknown-values.ts';

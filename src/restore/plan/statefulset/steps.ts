@@ -1,6 +1,5 @@
 /** Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster. */
-import { isObject } from '../../../kubernetes/json.ts';
-import { partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';

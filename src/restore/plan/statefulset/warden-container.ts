@@ -1,7 +1,6 @@
 /** Finds an etcd-warden container in the manifests: an etcd sidecar, or a container of another workload in the same namespace. */
 import { basename } from 'node:path/posix';
-import { isObject } from '../../../kubernetes/json.ts';
-import { listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { DEFAULT_FILE } from '../../../config/load/choose-file.ts';
 import { imageOf } from '../../../platform/statefulset/image.ts';
