@@ -1,5 +1,6 @@
 /** Finds the member that a recovery works on, and checks that this host can stop and start it. */
 import { resolve } from 'node:path';
+import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { releaseOf } from '../../doctor/upgrade/releases.ts';
 import { WardenError } from '../../errors.ts';
@@ -142,7 +143,9 @@ export async function readLocalMember(
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
   const manifests = await Promise.all(CONTROL_PLANE.map(locateManifest));
   // An API server may list only the other members.
-  const memberUrls = (valueOf(next, 'initial-cluster')?.match(/https?:[^,]+/g) ?? []).map((url) => withHostOf(url, localUrl));
+  const peers = valueOf(next, 'initial-cluster')?.match(/https?:[^,]+/g) ?? [];
+  // A member with data ignores that setting, so it can be invalid.
+  const memberUrls = peers.filter((url) => 'url' in tryParseEndpoint(url, false)).map((url) => withHostOf(url, localUrl));
   const urls = [...next.clientUrls, ...memberUrls.filter((url) => !isLoopback(parseEndpoint(url, false)))];
   const units = await listUnitsToRestart(await listControlPlaneUnits(all, instance, urls, signal), signal);
   const dependents = await Promise.all([...(platform === 'systemd' ? [unit] : []), ...units].map((each) => listDependents(each, signal)));
