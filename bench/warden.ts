@@ -1,3 +1,4 @@
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Gateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
@@ -15,7 +16,10 @@ export const BACKUP_RSS_MIB = 220;
 
 export async function buildWarden(): Promise<void> {
   const work = temporaryDirectory('bench-executable', benchDirectory());
-  await makeExecutable({ bundle: await bundle(), node: process.execPath, runs: true, work, file: EXECUTABLE });
+  const file = join(work, 'etcd-warden');
+  await makeExecutable({ bundle: await bundle(), node: process.execPath, runs: true, work, file });
+  // Install a copy, as users do. The kernel maps more pages of the file that was just injected, which adds 15 MiB of RSS.
+  copyFileSync(file, EXECUTABLE);
   removeDirectory(work);
 }
 
