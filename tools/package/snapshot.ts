@@ -15,7 +15,7 @@ const SPEED_FLAGS = [
   '--invocation-count-for-maglev=1000',
   '--invocation-count-for-turbofan=100000',
   '--invocation-count-for-osr=20000',
-  '--initial-old-space-size=64',
+  '--initial-old-space-size=32',
 ];
 
 export const EXECUTABLE_FLAGS = [...MEMORY_FLAGS, ...SPEED_FLAGS];
