@@ -23,6 +23,7 @@ const ETCDCTL = 'etcdctl';
 /** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
 const ETCDCTL_AS_ROOT = 'etcdctl as root';
 const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
+const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'credentials', 'owner'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
 const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 
@@ -49,6 +50,7 @@ export function flagsOf({ options, config, cluster, directory }: CurrentCommand)
   };
   const given = (scope: 'call' | 'store' | 'cluster', names?: readonly string[]): string[] =>
     givenFlags(own, scope, names, { directory, stores });
+  const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${name}`, options[name]] : []);
   const selected = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
   return (commandName) => {
     if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
@@ -56,6 +58,7 @@ export function flagsOf({ options, config, cluster, directory }: CurrentCommand)
     const usesStores = !ETCD_ONLY.has(commandName);
     const usesEtcd = !STORES_ONLY.includes(commandName);
     return [
+      ...(commandName === 'recover' && 'statefulset' in options ? STATEFULSET_FLAGS.flatMap(valueOf) : []),
       ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
       ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
       ...(usesEtcd ? given('cluster', ETCD_CONNECTION_FLAGS) : []),

@@ -177,7 +177,7 @@ async function moveDirectory(
 }
 
 /** A symlink or a mount point stays in place, and its content moves to a subdirectory. */
-async function canRename(directory: string): Promise<boolean> {
+export async function canRename(directory: string): Promise<boolean> {
   return !(await lstat(directory)).isSymbolicLink() && mountIn(await realpath(directory), await readMounts()) === undefined;
 }
 

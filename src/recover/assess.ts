@@ -70,8 +70,9 @@ export async function proposeRebuild(
   const { member } = situation;
   const { signal, cluster } = context;
   const planner = request.controlPlane && new ControlPlanePlanner(context);
-  const hostWarnings = planner === undefined ? await checkHost(member, { joins: false }, context) : [];
-  const edits = planner === undefined ? await checkSettings(situation, context) : [];
+  const startsHere = planner === undefined && member.pod === undefined;
+  const hostWarnings = startsHere ? await checkHost(member, { joins: false }, context) : [];
+  const edits = startsHere ? await checkSettings(situation, context) : [];
   const { prepared, source, ranked, skipped } = await chooseSource(situation, { ...request, sink: planner?.sink }, context).catch(
     async (error: unknown) => {
       await planner?.close();

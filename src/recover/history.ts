@@ -2,7 +2,7 @@
  * Compares the history in this host's database with that of a backup, or of a running member. IDs and revisions cannot
  * show that: members that start on empty directories get the old IDs, and reuse the revision numbers.
  */
-import { openFile } from '../archive/file-access.ts';
+import { withFile } from '../archive/file-access.ts';
 import { type Bucket, openBolt } from '../boltdb/bolt.ts';
 import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
 import { type Catalog, isImported } from '../catalog/types.ts';
@@ -31,9 +31,20 @@ export function compareWithBackup(
   const backup = catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
   if (backup === undefined || backup.manifest.clusterId !== clusterId) return Promise.resolve(undefined);
   const { id, manifest } = backup;
-  return compareTwice(disk, signal, async (records, head) => {
-    const result = await compareFingerprints(manifest.history?.records ?? [], records, head, { salt: saltOf(manifest), signal });
-    return result.kind === 'other' ? `${result.reason} as in backup ${id}` : undefined;
+  return compareWithFingerprints(disk, manifest.history?.records ?? [], { salt: saltOf(manifest), signal }).then(
+    (reason) => reason && `${reason} as in backup ${id}`,
+  );
+}
+
+/** @returns as {@link compareWithBackup} */
+export function compareWithFingerprints(
+  disk: DataDirectory,
+  fingerprints: readonly string[],
+  options: { readonly salt: string; readonly signal: AbortSignal },
+): Promise<string | undefined> {
+  return compareTwice(disk, options.signal, async (records, head) => {
+    const result = await compareFingerprints(fingerprints, records, head, options);
+    return result.kind === 'other' ? result.reason : undefined;
   });
 }
 
@@ -103,24 +114,27 @@ async function readLastRecords(records: Bucket, sample: readonly KeyValue[], ide
   return last;
 }
 
-/** A running etcd can reuse the pages that are being read, so a difference counts only if a second read shows it too. */
-async function compareTwice({ database }: DataDirectory, signal: AbortSignal, compare: Comparison): Promise<string | undefined> {
-  const attempt = async (path: string): Promise<string | undefined> => {
-    const file = await openFile(path);
-    try {
+/** @returns undefined if the work fails: a damaged database, or a member that refuses a read, shows no history */
+export async function withRecords<T>(
+  database: string | undefined,
+  signal: AbortSignal,
+  work: (records: Bucket, head: Head) => Promise<T>,
+): Promise<T | undefined> {
+  if (database === undefined) return undefined;
+  try {
+    return await withFile(database, async (file) => {
       const db = await openBolt(file, signal);
       const records = await db.bucket('key', signal);
-      return records && (await compare(records, await readHead(db, signal)));
-    } finally {
-      await file.close();
-    }
-  };
-  try {
-    const reason = database === undefined ? undefined : await attempt(database);
-    return reason !== undefined && (await attempt(database!)) === reason ? reason : undefined;
+      return records && work(records, await readHead(db, signal));
+    });
   } catch {
-    // A damaged database, or a member that refuses the read, shows no history.
     signal.throwIfAborted();
     return undefined;
   }
+}
+
+/** A running etcd can reuse the pages that are being read, so a difference counts only if a second read shows it too. */
+async function compareTwice({ database }: DataDirectory, signal: AbortSignal, compare: Comparison): Promise<string | undefined> {
+  const reason = await withRecords(database, signal, compare);
+  return reason !== undefined && (await withRecords(database, signal, compare)) === reason ? reason : undefined;
 }

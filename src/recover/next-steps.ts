@@ -129,12 +129,22 @@ function endpointSteps(
     : [{ title: actions.join(', and '), why: found, where: 'the load balancer or DNS', commands: [], decision: true }];
 }
 
-export function restartSteps({ member, rebuild, restoreRecord, apiServers = [] }: RebuildJournal, after: 'recovered' | 'undone'): Step[] {
+export function restartSteps(
+  {
+    member,
+    rebuild,
+    restoreRecord,
+    apiServers = [],
+  }: Pick<RebuildJournal, 'rebuild' | 'restoreRecord' | 'apiServers'> & { readonly member?: LocalMember },
+  after: 'recovered' | 'undone',
+): Step[] {
   const joining = othersOf(rebuild.clusters).filter(({ name }) => after === 'recovered' && rebuild.running.includes(name));
-  const handled = [...(hasApiServer(member) ? [member] : []), ...joining].flatMap(({ peerUrls }) => peerUrls.map(hostOf));
+  const handled = [...(member !== undefined && hasApiServer(member) ? [member] : []), ...joining].flatMap(({ peerUrls }) =>
+    peerUrls.map(hostOf),
+  );
   const hosts = apiServers.filter((host) => !handled.includes(host));
-  const scope = hasApiServer(member) ? 'of other hosts' : 'on all their hosts';
-  const units = member.units ?? [];
+  const scope = member !== undefined && hasApiServer(member) ? 'of other hosts' : 'on all their hosts';
+  const units = member?.units ?? [];
   const isBumped = after === 'recovered' && restoreRecord?.raisedFrom !== undefined;
   const others: Step = {
     title: `restart ${rebuild.kubernetes ? `the API servers, controller managers and schedulers ${scope}` : 'the clients that watch or cache keys'}`,
@@ -147,7 +157,7 @@ export function restartSteps({ member, rebuild, restoreRecord, apiServers = [] }
   if (!rebuild.kubernetes) return [others];
   const { title, why, where, commands, notes } = restartCaches({ raised: isBumped ? 'yes' : 'no' }, 'API servers');
   const caches = { title, why, where, commands, notes: rebuild.source.kind === 'disk' || after === 'undone' ? [] : notes.slice(1) };
-  return member.platform === 'kubeadm' && after === 'recovered' ? [caches] : [others, caches];
+  return member?.platform === 'kubeadm' && after === 'recovered' ? [caches] : [others, caches];
 }
 
 function newHostSteps(

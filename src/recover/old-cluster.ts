@@ -191,14 +191,19 @@ export class AddressProbe {
   /** A local member that listens but reports no status may only reject our certificate or password. */
   async #readOwnMember({ members }: OldCluster): Promise<Read[]> {
     const { localUrl } = this.#member;
-    const { signal } = this.#context;
     const own = members.find(({ state }) => state === 'self');
-    const hasStatus = (await this.#sightings.get(this.#member.localUrl))?.status !== undefined;
-    if (own === undefined || hasStatus || (await probePort(localUrl, signal)) !== 'open') return [];
-    const result = await withMember(this.#access, localUrl, (client) => client.linearizableRead(signal)).catch(errorDetails);
+    const hasStatus = (await this.#sightings.get(localUrl))?.status !== undefined;
+    if (own === undefined || hasStatus || (await probePort(localUrl, this.#context.signal)) !== 'open') return [];
+    return [await this.readSilent(own.name, localUrl)];
+  }
+
+  /** Sends a linearizable read to a member that has reported no status. */
+  async readSilent(name: string, url: string): Promise<Read> {
+    const { signal } = this.#context;
+    const result = await withMember(this.#access, url, (client) => client.linearizableRead(signal)).catch(errorDetails);
     signal.throwIfAborted();
     // A member that has begun to serve since its status was requested is part of a quorum that this run has not examined.
-    return [readOf(own.name, typeof result === 'number' ? { code: 'failed', message: 'it has only just started' } : result)];
+    return readOf(name, typeof result === 'number' ? { code: 'failed', message: 'it has only just started' } : result);
   }
 }
 

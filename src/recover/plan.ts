@@ -52,6 +52,8 @@ export interface PlanRequest {
   /** Undefined with `--join` and `--undo`. */
   readonly rebuild: RebuildRequest | undefined;
   readonly degraded: boolean;
+  /** In a helper pod: what only Kubernetes knows. */
+  readonly fromCluster?: Pick<GatheredFacts, 'diagnosis'> & { readonly refine: (situation: Situation) => Promise<Situation> };
 }
 
 /** What was read for the facts, and is needed again for the screen or the steps. */
@@ -101,7 +103,8 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, { i
   const launch = await service.readLaunch(signal).catch(() => undefined);
   return {
     name,
-    dataDir,
+    dataDir: member.pod?.claim ?? dataDir,
+    isPod: member.pod !== undefined,
     hasData,
     clusterId: identity?.clusterId,
     isStarted: await service.isStarted(signal),
@@ -120,12 +123,16 @@ function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverC
   const { recorded } = findings;
   let targetDeadlineMs: number | undefined;
   return {
-    situation: async () => (findings.situation = await readSituation(member, recorded, context)),
+    async situation() {
+      const found = await readSituation(member, recorded, context);
+      return (findings.situation = (await request.fromCluster?.refine(found)) ?? found);
+    },
     superseded: () => observeSuperseded(journal!, findings, context),
     successor: () => observeSuccessor(journal!, recorded, context),
     history: () => compareHistories(findings.situation!, context),
     writes: (facts) => watchWrites(facts, request, findings, context),
     async diagnosis() {
+      if (request.fromCluster !== undefined) return request.fromCluster.diagnosis;
       const options = { keyPrefix: context.cluster.keyPrefix, view: findings.situation?.quorum?.view };
       const { cause } = request.instance === undefined ? {} : await diagnoseHost(request.instance, context.signal, options);
       return { fault: cause === undefined || cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code) ? undefined : cause };

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { decodeRestoreRecord } from '../format/restore-record.ts';
+import type { RestoreRecord } from '../format/types.ts';
 import { hasData } from '../local-data/data-dir.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readIdentity } from '../platform/instances/list.ts';
@@ -16,7 +17,7 @@ import { prepareRestore } from '../restore/prepare.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
 import { rebuildOrder } from './decide/order.ts';
-import { listOldData, putOldDataBack } from './host/old-data.ts';
+import { listOldData, type MovedData, putOldDataBack } from './host/old-data.ts';
 import { enterPrivateAddress, leavePrivateAddress } from './host/private-address.ts';
 import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
@@ -88,21 +89,36 @@ export function rebuildSteps(
       },
       'register-node': REGISTER_STEP,
       publish: { title: 'record that in the stores too', run: publishSuccessions },
-      backup: { title: 'take a backup', run: backUpSuccessor },
+      backup: { title: 'take a backup', run: (journal, context) => backUpSuccessor(journal, [member.localUrl], context) },
     },
     done,
   );
 }
 
 async function build(journal: RebuildJournal, request: SourceRequest, context: RecoverContext): Promise<StepNote[]> {
-  const { member } = journal;
-  const rebuild = journal.rebuild;
-  journal.successor = hex(newCluster(parseInitialCluster(alone(member)), rebuild.token).clusterId);
+  journal.successor = successorOf(alone(journal.member), journal.rebuild);
   await saveJournal(journal);
+  const { record, notes } = await buildMember(journal, request, context);
+  journal.restoreRecord = record;
+  return notes;
+}
+
+export function successorOf(initialCluster: string, { token }: Pick<Rebuild, 'token'>): string {
+  return hex(newCluster(parseInitialCluster(initialCluster), token).clusterId);
+}
+
+/** Builds the data directory from the confirmed source, unless an earlier run has. etcd must be stopped. */
+export async function buildMember(
+  journal: MovedData & Pick<RebuildJournal, 'member' | 'rebuild'>,
+  request: SourceRequest,
+  context: RecoverContext,
+): Promise<{ readonly record: RestoreRecord; readonly notes: StepNote[] }> {
+  const { member, rebuild } = journal;
   const warnings: string[] = [];
+  let record: RestoreRecord;
   if ((await readIdentity(member))?.clusterId === journal.successor && (await hasData(member.dataDir))) {
     const { recordPath } = await resolveLocation({ ...member, member: member.name });
-    journal.restoreRecord = decodeRestoreRecord(await readFile(recordPath));
+    record = decodeRestoreRecord(await readFile(recordPath));
   } else {
     // A killed run may have moved the source aside already.
     await putOldDataBack(journal);
@@ -118,19 +134,20 @@ async function build(journal: RebuildJournal, request: SourceRequest, context: R
           'run the same command again, with --etcd and an etcd binary of the same release',
         );
       const performed = await performRestore(prepared, [], context);
-      journal.restoreRecord = performed.built.record;
+      record = performed.built.record;
       warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));
     } finally {
       await prepared.close();
     }
   }
-  const { revision, keyCount } = journal.restoreRecord;
+  const { revision, keyCount } = record;
   const kept = await listOldData(journal);
-  return [
+  const notes = [
     `built cluster ${journal.successor} at revision ${revision}, with ${keyCount} ${keyCount === 1 ? 'key' : 'keys'}`,
     ...(kept.length === 0 ? [] : [`the old data is in ${kept.join(' and ')}`]),
     ...warnings.map((warning) => ({ warning })),
   ];
+  return { record, notes };
 }
 
 async function check(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
@@ -157,19 +174,17 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     // After a signal, the next run does this.
     if (!signal.aborted) await service.stop(signal).then(() => leavePrivateAddress(journal, signal));
   }
-  const { outcome, reasons } = result;
-  const { source } = journal.rebuild;
+  return [verdictOf(result, journal.rebuild, compareRecord, 'no client has seen it'), ...freed];
+}
+
+/** @throws WardenError unless etcd serves the data that was built */
+export function verdictOf({ outcome, reasons }: RestoredCheck, { source }: Rebuild, { hash }: RestoreRecord, hint: string): StepNote {
   // The hash of reconstructed data was computed here, so it confirms only the copy.
   const checked = source.kind === 'disk' && source.reconstruction !== undefined ? 'etcd has the data that was built' : 'verified the data';
-  if (outcome === 'restored') return [`${checked}: HashKV ${compareRecord.hash}`, ...freed];
+  if (outcome === 'restored') return `${checked}: HashKV ${hash}`;
   // Leases expire without any client, and some releases then cannot hash the earlier revision.
   if (outcome === 'agreed' || outcome === 'inconclusive')
-    return [{ warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` }, ...freed];
-  throw new WardenError(
-    outcome === 'differs' ? 'verification-failed' : 'timeout',
-    `the new member was not verified: ${reasons.join('; ')}`,
-    {
-      hint: 'no client has seen it',
-    },
-  );
+    return { warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` };
+  const code = outcome === 'differs' ? 'verification-failed' : 'timeout';
+  throw new WardenError(code, `the new member was not verified: ${reasons.join('; ')}`, { hint });
 }

@@ -48,10 +48,14 @@ export interface ChosenSource {
 
 type Source = RestoreOptions['source'];
 
-/** Returns the options of a restore that builds this member, alone, over its old data. */
+export function initialClusterOf(member: LocalMember): string {
+  return member.pod?.initialCluster ?? alone(member);
+}
+
+/** Returns the options of a restore that builds this member over its old data. */
 export function optionsFor(member: LocalMember, options: RestoreOptions, source: Source): RestoreOptions {
   const { name, dataDir, walDir, platform } = member;
-  const members = { initialCluster: alone(member), members: [name], advertised: undefined, planOnly: false };
+  const members = { initialCluster: initialClusterOf(member), members: [name], advertised: undefined, planOnly: false };
   return { ...options, source, members, dataDir, walDir, platform, replace: true, attempt: 1, stopsMembers: true };
 }
 
@@ -133,7 +137,7 @@ async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest
   if (foreign !== undefined)
     throw refused(
       `it is unclear which data is right for ${member.dataDir}: ${foreign.doubts.at(-1)}`,
-      `name the source: ${command('--from-data-dir', member.dataDir)} for this host's data, or --latest for the backup`,
+      `name the source: ${command('--from-data-dir', member.pod?.claim ?? member.dataDir)} for that data, or --latest for the backup`,
     );
   return ranked;
 }
@@ -169,7 +173,7 @@ export function revisionReached({ request, summary, chosen, survivor }: Prepared
 }
 
 /** @param candidate undefined if this host has no data at all */
-function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightings, current }: Situation): void {
+function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightings, current, member }: Situation): void {
   if (candidate?.kind === 'disk' && candidate.disk === undefined)
     throw newerElsewhere(describeSource(candidate), candidate.host ?? candidate.name);
   const self = current.members.find(({ state }) => state === 'self')?.id;
@@ -183,7 +187,8 @@ function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightin
     const reported = Number(statuses.find(({ memberId }) => hex(memberId) === self)?.raftIndex ?? 0n);
     log = { term: BigInt(term), index: BigInt(index), commit: BigInt(Math.max(disk.log.commit, disk.applied.index, reported)) };
   }
-  const refusal = findNewerMember(others, log ?? BigInt(candidate?.revision ?? 0));
+  const uncompared = others.filter(({ name }) => member.pod?.compared.includes(name) !== true);
+  const refusal = findNewerMember(uncompared, log ?? BigInt(candidate?.revision ?? 0));
   if (refusal !== undefined) throw refusal;
 }
 

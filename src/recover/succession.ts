@@ -17,21 +17,29 @@ import { listedOf } from './old-cluster.ts';
 const WRITE_ATTEMPTS = 10;
 const RETRY_MS = 1_000;
 
+/** The part of a journal that says which cluster was built in place of which. */
+export type BuiltCluster = Pick<RebuildJournal, 'rebuild' | 'restoreRecord' | 'successor' | 'successions' | 'earlier' | 'owesStores'>;
+
 /** Writes the records into the new cluster. Repeating the call changes nothing. */
 export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
-  const { signal, cluster } = context;
-  const successor = journal.successor!;
   const recorded = journal.successions ?? [];
   // A resume can add a cluster that the operator has declared lost.
-  const added = successionsFor(journal, context).filter(({ predecessor }) => recorded.every((each) => each.predecessor !== predecessor));
+  const added = successionsFor(journal, context.cluster.name, context.now()).filter(({ predecessor }) =>
+    recorded.every((each) => each.predecessor !== predecessor),
+  );
   journal.successions = [...recorded, ...added];
   await saveJournal(journal);
-  if (journal.successions.length === 0)
+  return writeRecords(journal, access, context);
+}
+
+export async function writeRecords(journal: BuiltCluster, access: ClusterAccess, { signal, cluster }: RecoverContext): Promise<StepNote[]> {
+  const { successor = '', successions = [], earlier } = journal;
+  if (successions.length === 0)
     return [
       { warning: 'the ID of the old cluster is unknown, so no succession was recorded: add other hosts with `etcd-warden member add`' },
     ];
   // With the earlier records, a member that has missed a recovery can join too.
-  const records = mergeSuccessions([...journal.earlier, ...journal.successions]);
+  const records = mergeSuccessions([...earlier, ...successions]);
   for (let attempt = 1; ; attempt++)
     try {
       await writeSuccessions(access, successor, records, { keyPrefix: cluster.keyPrefix, signal });
@@ -40,10 +48,10 @@ export async function recordSuccession(journal: RebuildJournal, access: ClusterA
       if (attempt === WRITE_ATTEMPTS) throw error;
       await wait(RETRY_MS, signal);
     }
-  return [`cluster ${successor} supersedes cluster ${journal.successions.map(({ predecessor }) => predecessor).join(' and ')}`];
+  return [`cluster ${successor} supersedes cluster ${successions.map(({ predecessor }) => predecessor).join(' and ')}`];
 }
 
-function successionsFor({ rebuild, restoreRecord, successor }: RebuildJournal, { cluster, now }: RecoverContext): Succession[] {
+export function successionsFor({ rebuild, restoreRecord, successor }: BuiltCluster, cluster: string, now: Date): Succession[] {
   const { clusters, source, lost } = rebuild;
   const { revision, raisedFrom = revision } = restoreRecord!;
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
@@ -52,14 +60,11 @@ function successionsFor({ rebuild, restoreRecord, successor }: RebuildJournal, {
   return [...members].flatMap(([predecessor, listed]) =>
     predecessor === undefined
       ? []
-      : newSuccession(
-          { cluster: cluster.name, predecessor, successor: successor!, source: origin, revision, members: listed, lost },
-          now(),
-        ),
+      : newSuccession({ cluster, predecessor, successor: successor!, source: origin, revision, members: listed, lost }, now),
   );
 }
 
-export async function publishSuccessions(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
+export async function publishSuccessions(journal: BuiltCluster, context: RecoverContext): Promise<StepNote[]> {
   const { stores } = context.inputs;
   if (journal.successions?.length === 0) return [];
   const later = 'the daemon records it there once it reaches both';
@@ -76,7 +81,7 @@ export async function publishSuccessions(journal: RebuildJournal, context: Recov
   ];
 }
 
-export async function backUpSuccessor(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
+export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly string[], context: RecoverContext): Promise<StepNote[]> {
   const { stores, catalog, identities = [] } = context.inputs;
   const fail = (why: string): StepNote[] => {
     journal.owesStores = true;
@@ -98,7 +103,7 @@ export async function backUpSuccessor(journal: RebuildJournal, context: RecoverC
     isInherited && earlier !== undefined && earlier.stores === undefined
       ? { ...cluster.backup, files: earlier.paths, filesStores: cluster.backup.stores }
       : cluster.backup;
-  const own = { ...cluster, backup, endpoints: [journal.member.localUrl], encryption: { ...cluster.encryption, recipients } };
+  const own = { ...cluster, backup, endpoints, encryption: { ...cluster.encryption, recipients } };
   const request = { cluster: cluster.name, label: 'after recover', onNewGeneration: 'refuse', manual: true } as const;
   const acceptCluster = journal.successions?.length === 0;
   const taken = await backUpTo(stores, { ...request, acceptCluster }, { prune: false }, withCluster(context, own)).catch(asError);
@@ -108,6 +113,20 @@ export async function backUpSuccessor(journal: RebuildJournal, context: RecoverC
   if (suspect !== undefined) return fail(`${id} is suspect: ${suspect}`);
   if (outcome !== 'complete') journal.owesStores = true;
   return [outcome === 'complete' ? `took backup ${id}` : { warning: `backup ${id} is not on every store` }];
+}
+
+/** @param withdrawn the records of a recovery that is undone */
+export async function withdrawSuccessions(
+  journal: Pick<BuiltCluster, 'owesStores'>,
+  withdrawn: readonly Succession[],
+  context: RecoverContext,
+): Promise<StepNote[]> {
+  const outcomes = await publish(context.inputs.stores, context.cluster.name, withdrawn, context);
+  const failures = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`store ${store}: ${error.message}`]));
+  journal.owesStores = outcomes.length === 0 || failures.length > 0;
+  if (!journal.owesStores) return [`withdrew the succession in ${outcomes.map(({ store }) => store).join(', ')}`];
+  const why = failures.length === 0 ? 'no store could be read' : failures.join('; ');
+  return [{ warning: `the stores may still have the succession (${why}): run \`recover --undo\` again, with the stores` }];
 }
 
 /** Returns what the stores know, as far as they could be listed. */

@@ -10,7 +10,6 @@ import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
 import { isSet, valueOf } from '../platform/settings.ts';
 import { inspectDataDir } from '../restore/from-data/inspect.ts';
-import { publishSuccessions } from '../succession/in-stores.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum } from './decide/gates.ts';
@@ -25,6 +24,7 @@ import { type JoinJournal, putFilesBack, type RebuildJournal, type SavedJournal 
 import { AddressProbe, listedOf, NO_QUORUM_CODES, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
 import { hostWorkOf, type RecoveryStep, stepsOf, type StepWork } from './steps.ts';
+import { withdrawSuccessions } from './succession.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
 
 const PEER_TIMEOUT_MS = 2_000;
@@ -57,7 +57,10 @@ export async function observeSuccessor(journal: SavedJournal, recorded: Recorded
   return probe.observe([cluster], journal.mode === 'join' ? (await probe.readThrough(cluster)).reads : [], recorded);
 }
 
-export async function readWritten(journal: RebuildJournal, context: RecoverContext): Promise<WrittenSince> {
+export async function readWritten(
+  journal: Pick<RebuildJournal, 'member' | 'restoreRecord' | 'ownKeyCount' | 'successor'>,
+  context: RecoverContext,
+): Promise<WrittenSince> {
   const { member, restoreRecord, successor } = journal;
   const { signal } = context;
   const own = (await new AddressProbe(member, context).sight([])).find(({ clusterId }) => clusterId === successor);
@@ -96,7 +99,10 @@ function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoSte
     },
     'undo-stop-etcd': host['stop-etcd'],
     'undo-restore': { title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
-    'undo-withdraw': { title: 'withdraw the succession in the stores', run: withdrawSuccessions },
+    'undo-withdraw': {
+      title: 'withdraw the succession in the stores',
+      run: (_, context) => withdrawSuccessions(journal, withdrawnOf(journal), context),
+    },
     'undo-start-etcd': {
       title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
       run: (_, context) => startOld(journal, request, context),
@@ -151,15 +157,6 @@ export function withdrawnOf(journal: SavedJournal): Succession[] {
   const isUndone = journal.mode === 'rebuild' && (journal.state === 'undone' || journal.state === 'undoing');
   const own = isUndone ? (journal.successions ?? []).map((each) => ({ ...each, withdrawn: true as const })) : [];
   return [...journal.earlier.filter(({ withdrawn }) => withdrawn === true), ...own];
-}
-
-async function withdrawSuccessions(journal: SavedJournal, context: RecoverContext): Promise<StepNote[]> {
-  const outcomes = await publishSuccessions(context.inputs.stores, context.cluster.name, withdrawnOf(journal), context);
-  const failures = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`store ${store}: ${error.message}`]));
-  journal.owesStores = outcomes.length === 0 || failures.length > 0;
-  if (!journal.owesStores) return [`withdrew the succession in ${outcomes.map(({ store }) => store).join(', ')}`];
-  const why = failures.length === 0 ? 'no store could be read' : failures.join('; ');
-  return [{ warning: `the stores may still have the succession (${why}): run \`recover --undo\` again, with the stores` }];
 }
 
 async function startOld(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<StepNote[]> {

@@ -54,7 +54,7 @@ export async function countOwnKeys(access: ClusterAccess, { cluster: { keyPrefix
 }
 
 export async function countWrites(
-  { member, restoreRecord, ownKeyCount = 0 }: RebuildJournal,
+  { member, restoreRecord, ownKeyCount = 0 }: Pick<RebuildJournal, 'member' | 'restoreRecord' | 'ownKeyCount'>,
   context: RecoverContext,
 ): Promise<WrittenKeys> {
   const start = BigInt(restoreRecord!.revision);

@@ -55,6 +55,8 @@ const PLAIN_FILES = new Set([
   'step.ts',
   'format/claim.ts',
   'format/succession.ts',
+  'restore/candidates/rank.ts',
+  'restore/candidates/types.ts',
   'restore/errors.ts',
   'restore/plan/shell.ts',
 ]);

@@ -1,5 +1,5 @@
 /** What the modes of `recover` share: the confirmation, the run, and the form of the result. */
-import { ERRORS } from '../../errors.ts';
+import { ERRORS, type WardenError } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';
@@ -28,6 +28,12 @@ export interface Call {
   /** Of the last recovery or join on this host. */
   readonly journal: SavedJournal | undefined;
   readonly findings: Findings;
+}
+
+/** What a screen and a result need of a call. */
+export interface Subject extends Pick<Call, 'invocation'> {
+  readonly context: Pick<RecoverContext, 'signal'> & { readonly cluster: { readonly name: string } };
+  readonly member: Pick<LocalMember, 'name' | 'platform' | 'dataDir'>;
 }
 
 export const SOURCE_OPTIONS = ['latest', 'at', 'revision', 'fromDataDir', 'onto'] as const;
@@ -62,7 +68,7 @@ export function ignoreHangup(): void {
 }
 
 export interface Screen {
-  readonly action: 'rebuild' | 'join' | 'undo';
+  readonly action: 'rebuild' | 'repair' | 'join' | 'undo';
   /** What to try instead. It comes before everything else. */
   readonly first?: string | undefined;
   readonly headline: string;
@@ -87,7 +93,7 @@ function screenText({ first, headline, facts, details, warnings, steps }: Screen
   ];
 }
 
-function jsonOf({ member, context, invocation }: Call, { action, steps, json }: Screen): Record<string, unknown> {
+function jsonOf({ member, context, invocation }: Subject, { action, steps, json }: Screen): Record<string, unknown> {
   const { name, platform, dataDir } = member;
   return {
     action,
@@ -107,18 +113,20 @@ export interface Question {
   /** The members that have to be declared off, and the clusters in which `--lost` is looked up. */
   readonly undeclared?: readonly OldMember[];
   readonly clusters?: readonly OldCluster[];
+  /** Replaces `undeclared`. */
+  readonly findRefusal?: (lost: readonly OldMember[]) => WardenError | undefined;
 }
 
 /** @returns the result of a dry run, or the members that the operator declared off */
 export async function ask(
-  call: Call,
+  call: Subject,
   screen: Screen,
-  { what, undeclared = [], clusters = [], isResumed = false }: Question,
+  { what, undeclared = [], clusters = [], isResumed = false, findRefusal = (lost) => findUndeclared(undeclared, lost) }: Question,
 ): Promise<CommandResult | OldMember[]> {
   const { invocation, context } = call;
   const { options, output, json } = invocation;
   let lost = clusters.length === 0 ? [] : resolveLost(options.lost ?? [], clusters, isResumed);
-  let refusal = findUndeclared(undeclared, lost);
+  let refusal = findRefusal(lost);
   if (options.dryRun === true)
     return {
       exitCode: refusal === undefined ? 0 : ERRORS.refused.exit,
@@ -136,12 +144,20 @@ export async function ask(
     await output.write('');
     const typed = await readInput(`${refusal.message}. If they are off and stay off, type their names:`);
     lost = [...lost, ...resolveLost([typed], clusters)];
-    refusal = findUndeclared(undeclared, lost);
+    refusal = findRefusal(lost);
   }
   if (refusal !== undefined) throw refusal;
   await confirm(invocation, what, `${what}? Nothing is deleted.`);
   ignoreHangup();
   return lost;
+}
+
+/** A log shows each finished step at once too, because the command may wait for other hosts. */
+export function stepProgressOf({ context, output, options }: RecoverInvocation): RecoverContext['progress'] {
+  return (event) => {
+    if (event.finished !== true || output.live || options.quiet === true) context.progress(event);
+    else output.err(render(event.message, output.errWidth));
+  };
 }
 
 /** Runs the steps that are left. A new journal replaces that of the last run. */
@@ -151,17 +167,12 @@ export async function perform<Journal extends SavedJournal>(
   steps: readonly RecoveryStep<Journal>[],
 ): Promise<ProcedureOutcome> {
   const { invocation, context } = call;
-  const { output, options } = invocation;
   if (call.journal !== undefined && call.journal !== journal) {
     journal.wasStopped = hasStoppedHost(call.journal);
     await retireJournal(call.journal);
   }
   journal.flags ??= context.flagsFor?.('recover');
-  // A log shows each finished step at once too, because the command may wait for other hosts.
-  const progress: RecoverContext['progress'] = (event) => {
-    if (event.finished !== true || output.live || options.quiet === true) context.progress(event);
-    else output.err(render(event.message, output.errWidth));
-  };
+  const progress = stepProgressOf(invocation);
   const outcome = await runSteps(steps, journal, { ...context, progress }).catch(async (error: unknown) => {
     throw await withHostState(error, journal.member, journal, true);
   });
@@ -183,7 +194,7 @@ export interface Ending {
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-export function resultOf(call: Call, screen: Screen, { steps, warnings }: ProcedureOutcome, ending: Ending): CommandResult {
+export function resultOf(call: Subject, screen: Screen, { steps, warnings }: ProcedureOutcome, ending: Ending): CommandResult {
   return {
     exitCode: ending.isPartial ? ERRORS.partial.exit : 0,
     json: {
@@ -212,7 +223,7 @@ export function resultOf(call: Call, screen: Screen, { steps, warnings }: Proced
 }
 
 /** For a run that has nothing to do. */
-export function healthyResult({ member, context, invocation }: Call, summary: string, notes: readonly string[]): CommandResult {
+export function healthyResult({ member, context, invocation }: Subject, summary: string, notes: readonly string[]): CommandResult {
   const { name, platform, dataDir } = member;
   const dryRun = invocation.options.dryRun === true;
   return {

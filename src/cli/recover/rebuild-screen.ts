@@ -107,7 +107,7 @@ export function continuingScreen(
   };
 }
 
-const QUORUM_TEXT = { yes: 'has a quorum', no: 'has no quorum', unknown: 'MAY HAVE A QUORUM: its running members cannot be read' };
+export const QUORUM_TEXT = { yes: 'has a quorum', no: 'has no quorum', unknown: 'MAY HAVE A QUORUM: its running members cannot be read' };
 
 function foundFacts({ clusters: [own, ...more], quorum }: RebuildDecision): [string, Text][] {
   const introOf = ({ clusterId, members }: OldCluster): string => {
@@ -133,7 +133,7 @@ function controlPlaneJson({
   return { nodeName: name, server, version, endpoint: endpoint ?? null, oldServer: oldServer ?? null, filesFrom, createdKeys };
 }
 
-function sourceText(source: FixedSource, revision: bigint | string | undefined): string {
+export function sourceText(source: FixedSource, revision: bigint | string | undefined): string {
   const at = revision === undefined ? '' : `, revision ${revision}`;
   if (source.kind === 'file') return `the file ${source.path}${at}`;
   if (source.kind !== 'disk')
@@ -146,7 +146,7 @@ function sourceText(source: FixedSource, revision: bigint | string | undefined):
     : `backup ${source.onto} plus the raft log in ${source.path}${damage === undefined ? '' : `, because ${damage}`}`;
 }
 
-function sourceJson(source: FixedSource): Record<string, unknown> {
+export function sourceJson(source: FixedSource): Record<string, unknown> {
   const reconstruction = source.kind === 'disk' ? source.reconstruction : undefined;
   return { kind: source.kind, name: 'id' in source ? source.id : source.path, time: 'id' in source ? source.time : null, reconstruction };
 }
@@ -163,7 +163,7 @@ interface Loss extends Pick<Proposal, 'rebuild' | 'flaws'>, Partial<Pick<Proposa
   readonly revisions: Pick<Proposal['revisions'], 'source' | 'seen'>;
 }
 
-function lossText(loss: Loss, dataDir: string, now: Date): Text {
+export function lossText(loss: Loss, dataDir: string, now: Date): Text {
   const { only, without, losesV2 } = loss.rebuild;
   const losses = [
     ...(loss.since ?? []),

@@ -1,11 +1,8 @@
 /** Implements `recover`: finds this host's member and the stores, and runs what is decided for them. */
-import { loadIdentities } from '../../archive/age/identity.ts';
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, usageError, WardenError } from '../../errors.ts';
-import { accessOf } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
-import { type RecoverContext, withCluster } from '../../recover/context.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../../recover/control-plane.ts';
 import { hasStoppedHost, isUnfinished } from '../../recover/decide/progress.ts';
 import {
@@ -18,56 +15,34 @@ import {
 } from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
 import { type PlanRequest, planRun } from '../../recover/plan.ts';
+import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { HostStateError, withHostState } from '../../recover/steps.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
-import type { RestoreInputs } from '../../restore/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import type { RecoverInvocation } from './flags.ts';
-import { durationOption, firstGiven } from '../options.ts';
+import { firstGiven } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { render, verbatim } from '../output/text.ts';
-import { withChangeStores } from '../restore/change-stores.ts';
 import { restore } from '../restore/restore.ts';
-import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
+import { settingsForFile, withCatalog } from '../selection.ts';
 import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, asRestore } from './call.ts';
+import { type Backups, openContext, withReachableStores } from './context.ts';
 import { join } from './join.ts';
 import { rebuild, requestOf, resume } from './rebuild.ts';
 import { nothingBroken, repair } from './repair.ts';
 import { undo } from './undo.ts';
 
-const DEFAULT_WAIT_MS = 30 * 60_000;
-
-type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>;
-
 export async function recover(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options, loaded, output } = invocation;
+  if (process.env[HELPER_VARIABLE] === '1') return (await import('./statefulset/helper.ts')).serve(invocation);
   refuseMixedModes(invocation);
+  if (options.statefulset !== undefined) return (await import('./statefulset/recover.ts')).recoverStatefulSet(invocation);
+  if (options.context !== undefined) throw usageError('--context also needs --statefulset');
   const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
   if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
     return printPlan(invocation, `the platform is ${options.manifest === undefined ? platform : 'a StatefulSet'}`);
-  const withoutStores = (): Promise<CommandResult> => onHost(invocation, settingsForFile(loaded), { stores: [], catalog: undefined });
-  if (!hasStores(loaded)) return withoutStores();
-  let isListed = false;
-  const fromStores = withCatalog(
-    invocation,
-    (source) => {
-      isListed = true;
-      const { stores, settings, catalog, cluster: name } = source;
-      storesNamed(invocation, stores);
-      return withChangeStores(invocation, source, (changeStores) =>
-        onHost(invocation, settings && { ...settings, name }, { stores, catalog, changeStores }),
-      );
-    },
-    { quick: true, signed: true },
-  );
-  return fromStores.catch((error: unknown) => {
-    const needsStores =
-      namedSourceOf(invocation) !== '' && options.fromDataDir === undefined && !/[/.]/.test(invocation.arguments[0] ?? '');
-    if (isListed || needsStores || !(error instanceof WardenError) || ['interrupted', 'usage'].includes(error.code)) throw error;
-    printNote(output, `continuing without the stores, which may hold newer data: ${error.message}`, 'warning');
-    return withoutStores();
-  });
+  const warn = (message: string): void => printNote(output, message, 'warning');
+  return withReachableStores(invocation, warn, (settings, backups) => onHost(invocation, settings, backups));
 }
 
 function refuseMixedModes(invocation: RecoverInvocation): void {
@@ -81,12 +56,9 @@ function refuseMixedModes(invocation: RecoverInvocation): void {
     throw usageError(`--${mode} does not work with ${misplaced}`, 'only the first host chooses the data');
 }
 
-async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | undefined, backups: Backups): Promise<CommandResult> {
-  const { options, loaded, context, output } = invocation;
+async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<CommandResult> {
+  const { options, loaded, context } = invocation;
   const { signal } = context;
-  const isAmbiguous = loaded.selected.cluster === undefined && Object.keys(loaded.config.clusters).length > 1;
-  if (settings === undefined || (isAmbiguous && backups.catalog === undefined))
-    throw usageError('the configuration does not show which cluster to recover', 'choose one with --cluster');
   const all = await listInstances(signal);
   const chosen = await chooseInstance(
     all,
@@ -122,15 +94,8 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig | u
     ...((!loaded.hasConnection || isDefault) && endpoints !== undefined && { endpoints }),
     ...(!hasTls && loaded.config.file === undefined && { tls: { ...settings.tls, ...tls } }),
     ...withLocalTls(settings, connection),
-    backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) },
   };
-  const ask = invocation.json || options.yes === true ? undefined : invocation.prompt;
-  const recovering: RecoverContext = {
-    ...withCluster(context, cluster),
-    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask },
-    print: (text) => output.err(render(verbatim(text), output.errWidth)),
-    waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
-  };
+  const recovering = await openContext(invocation, cluster, backups);
   const run = async (): Promise<CommandResult> => {
     const journal = await readJournal(own);
     const found = instance === undefined ? newHost! : await readLocalMember(instance, { all, connection }, signal);
@@ -201,7 +166,7 @@ function planRestore(invocation: RecoverInvocation): Promise<CommandResult> {
 /** Other platforms keep their plans. */
 async function printPlan(invocation: RecoverInvocation, reason: string): Promise<CommandResult> {
   const { options } = invocation;
-  const message = `\`recover\` works on kubeadm and systemd, and ${reason}`;
+  const message = `\`recover\` works on kubeadm, on systemd and with --statefulset, and ${reason}`;
   const refusal = refused(message, 'follow `etcd-warden restore --latest --plan`');
   if (options.join !== undefined || options.undo === true) throw refusal;
   const { json, text } = await planRestore(invocation).catch((error: unknown) => {

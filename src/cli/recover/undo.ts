@@ -48,7 +48,7 @@ export async function undo(call: Call, { cluster, undeclared, endsQuorum, again:
   });
 }
 
-function writtenText({ revisions, keys }: WrittenSince): Text {
+export function writtenText({ revisions, keys }: WrittenSince): Text {
   if (revisions <= 0n || (keys?.written === 0 && keys.deleted === 0)) return 'nothing: no client has written to the new cluster';
   if (keys === undefined) return `up to ${revisions} revisions that clients have written to the new cluster. They stay in the new data`;
   const { written, deleted, examples } = keys;

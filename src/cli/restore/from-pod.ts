@@ -6,7 +6,7 @@ import { KEYS_DIR } from '../../restore/plan/commands.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
-import { readPortableSource } from './portable-flags.ts';
+import { backupsReadBy, readPortableSource } from './portable-flags.ts';
 
 /** The credentials that the SDKs read from the environment, by store type and credential name. */
 const FROM_ENVIRONMENT: Readonly<Record<StoreConfig['type'], Readonly<Record<string, string>>>> = {
@@ -29,7 +29,7 @@ export async function adaptToHosts(
   const { source, platform, targets } = input;
   // A plain etcd at this address runs in the pod itself. With the host network, a node's etcd has the pod's address too.
   if (source.kind !== 'backup' || (platform === 'plain' && targets.some(({ here }) => here === true))) return input;
-  const { flags, stores, secrets } = await readPortableSource(invocation, settings, prepared, inputs);
+  const { flags, stores, secrets } = await readPortableSource(invocation, settings, backupsReadBy(prepared, inputs));
   const keys = new Set([
     ...secrets.map(({ credential }) => credential),
     ...stores.flatMap(({ type }) =>

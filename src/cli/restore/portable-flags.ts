@@ -20,18 +20,30 @@ export interface PortableSource {
   readonly azureIdentity: boolean;
 }
 
+/** What is read there. */
+export interface ReadBackups {
+  /** The names of the stores. */
+  readonly stores: readonly string[];
+  readonly cluster: string | undefined;
+  readonly isEncrypted: boolean;
+}
+
+export function backupsReadBy({ request: { source } }: PreparedRestore, inputs: RestoreInputs): ReadBackups {
+  const holding = source.backup?.copies.filter(({ data }) => data === 'present').map(({ store }) => store) ?? [];
+  const stores = [...holding, ...[...inputs.stores, ...(inputs.changeStores ?? [])].map(({ name }) => name)];
+  return { stores, cluster: source.backup?.cluster, isEncrypted: source.encrypted };
+}
+
 export async function readPortableSource(
   { loaded, options }: Pick<RestoreInvocation, 'loaded' | 'options'>,
   settings: ClusterConfig | undefined,
-  { request: { source } }: PreparedRestore,
-  inputs: RestoreInputs,
+  { stores: listed, cluster, isEncrypted }: ReadBackups,
 ): Promise<PortableSource> {
-  const holding = source.backup?.copies.filter(({ data }) => data === 'present').map(({ store }) => store) ?? [];
-  const names = new Set([...holding, ...[...inputs.stores, ...(inputs.changeStores ?? [])].map(({ name }) => name)]);
+  const names = new Set(listed);
   const resolved = await Promise.all([...names].flatMap((name) => loaded.config.stores[name] ?? []).map(resolveStore));
   // Stores of one type share their flags, so only those with the settings of the first can be named.
   const stores = resolved.filter((store) => connectionOf(store) === connectionOf(resolved.find(({ type }) => type === store.type)!));
-  const identity = source.encrypted || settings?.encryption.identity?.file !== undefined ? settings?.encryption.identity : undefined;
+  const identity = isEncrypted || settings?.encryption.identity?.file !== undefined ? settings?.encryption.identity : undefined;
   const secrets = [
     ...stores.flatMap(secretsOf),
     ...(identity === undefined ? [] : [{ credential: 'age-identity', flag: '--identity-file', secret: identity }]),
@@ -39,7 +51,7 @@ export async function readPortableSource(
   return {
     flags: [
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
-      ...(source.backup === undefined ? [] : ['--cluster', source.backup.cluster]),
+      ...(cluster === undefined ? [] : ['--cluster', cluster]),
       ...(settings?.signing.trusted ?? []).flatMap((key) => ['--signing-trusted', key]),
       ...(options.includeDeleted === true ? ['--include-deleted'] : []),
       ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),

@@ -21,14 +21,14 @@ import { refuseUnstartable } from '../../restore/plan/statefulset/gates.ts';
 import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job-manifest.ts';
 import { type FoundMembers, membersOf, targetsOf } from '../../restore/plan/statefulset/members.ts';
 import { planStatefulSet } from '../../restore/plan/statefulset/plan.ts';
-import type { StatefulSetInput, WardenContainer } from '../../restore/plan/statefulset/types.ts';
+import type { JobInput, StatefulSetInput, WardenContainer } from '../../restore/plan/statefulset/types.ts';
 import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
-import { type PortableSource, readPortableSource } from './portable-flags.ts';
+import { backupsReadBy, type PortableSource, readPortableSource } from './portable-flags.ts';
 
 export interface GivenStatefulSet {
   /** The StatefulSet as `NAMESPACE/NAME`. */
@@ -64,8 +64,14 @@ export async function readStatefulSet(invocation: RestoreInvocation): Promise<Gi
       return {
         restoreOptions: optionsForPods(restoreOptions, found.set, members),
         async plannerFor(settings, prepared, inputs) {
-          const portable = await readPortableSource(invocation, settings, prepared, inputs);
-          const pods = inputOf(invocation, found, members, prepared, inputs, portable);
+          const portable = await readPortableSource(invocation, settings, backupsReadBy(prepared, inputs));
+          refuseUnreadable(prepared, inputs, found.warden);
+          const pods: StatefulSetInput = {
+            ...jobInputOf(invocation, found, portable),
+            ...members,
+            owner: prepared.request.owner,
+            backup: viaKubectlExec(unitOf(found.set), commandBuilderFor(invocation, inputs)('backup')),
+          };
           return (input, revisions) => planStatefulSet(input, pods, revisions);
         },
       };
@@ -83,12 +89,16 @@ async function loadManifests(invocation: RestoreInvocation): Promise<ManifestCon
   const objects: JsonObject[] = [];
   for (const file of files)
     objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
-  const set = findEtcd(objects);
+  return contentsOf(objects, findEtcd(objects), invocation.options.image);
+}
+
+/** @throws WardenError `usage` */
+export function contentsOf(objects: readonly JsonObject[], set: EtcdStatefulSet, named: string | undefined): ManifestContents {
   const warden = findWardenContainer(objects, set);
-  const image = invocation.options.image ?? warden?.image;
+  const image = named ?? warden?.image;
   if (image === undefined || image === '')
     throw usageError(
-      'the manifest has no etcd-warden container, so the image for the Jobs is unknown',
+      'no etcd-warden container was found with the StatefulSet, so the image that works on its volumes is unknown',
       'specify it with --image REGISTRY/etcd-warden:VERSION (docs/kubernetes.md explains how to build it), or add the manifest of an etcd-warden Deployment in the same namespace',
     );
   return { set, warden, image };
@@ -117,7 +127,7 @@ async function readManifestText(file: string, signal: AbortSignal): Promise<stri
   return toUtf8(Buffer.concat(chunks)).toString();
 }
 
-function membersFor(restoreOptions: RestoreOptions, set: EtcdStatefulSet): FoundMembers {
+export function membersFor(restoreOptions: RestoreOptions, set: EtcdStatefulSet): FoundMembers {
   if ('member' in restoreOptions.source || 'file' in restoreOptions.source) {
     const file = 'file' in restoreOptions.source ? restoreOptions.source.file : 'FILE';
     const store = `\`${command('etcd-warden', 'import', file, '--to', 's3://BUCKET/PREFIX')}\``;
@@ -142,44 +152,22 @@ function optionsForPods(restoreOptions: RestoreOptions, set: EtcdStatefulSet, { 
   };
 }
 
-function inputOf(
+export function jobInputOf(
   invocation: RestoreInvocation,
   { set, warden, image }: ManifestContents,
-  { members, pattern }: FoundMembers,
-  prepared: PreparedRestore,
-  inputs: RestoreInputs,
   portable: PortableSource,
-): StatefulSetInput {
-  refuseUnreadable(prepared, inputs, warden);
+): Omit<JobInput, 'members' | 'owner'> {
   const { options } = invocation;
-  const given = { directory: process.cwd(), stores: inputs.stores };
   const files = new Map<string, string>();
-  const flags = inPod(readFlags(invocation, inputs, warden, portable), files);
-  const access = inPod(givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given), files);
-  return {
-    set,
-    members,
-    pattern,
-    warden,
-    image,
-    owner: prepared.request.owner,
-    secret: options.credentials,
-    azureIdentity: portable.azureIdentity,
-    flags,
-    access,
-    files: [...files].map(([key, path]) => ({ key, path })),
-    backup: viaKubectlExec(unitOf(set), commandBuilderFor(invocation, inputs)('backup')),
-  };
+  const flags = inPod(readFlags(invocation, warden, portable), files);
+  const access = inPod(givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, { directory: process.cwd(), stores: [] }), files);
+  const secrets = { secret: options.credentials, files: [...files].map(([key, path]) => ({ key, path })) };
+  return { set, warden, image, azureIdentity: portable.azureIdentity, flags, access, ...secrets };
 }
 
 /** The etcd-warden container has its own configuration, with its own stores and keys. */
-function readFlags(
-  { options, loaded }: RestoreInvocation,
-  { stores }: RestoreInputs,
-  warden: WardenContainer | undefined,
-  portable: PortableSource,
-): string[] {
-  const given = { directory: process.cwd(), stores };
+function readFlags({ options, loaded }: RestoreInvocation, warden: WardenContainer | undefined, portable: PortableSource): string[] {
+  const given = { directory: process.cwd(), stores: [] };
   if (warden !== undefined && loaded.selected.from.length === 0)
     return [
       '--config',

@@ -50,7 +50,7 @@ export function findReturnedQuorum({ reads }: Observation, run: PastRebuild): Re
     return new Refusal(
       'quorum-returned',
       'the cluster has a quorum again',
-      'run `etcd-warden recover --undo` on the hosts that have stopped',
+      'run `etcd-warden recover --undo` on the hosts that have stopped. If this member is still broken, run `etcd-warden recover` again',
     );
   return new Refusal(
     'quorum-returned',

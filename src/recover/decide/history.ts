@@ -31,19 +31,24 @@ export function findOtherHistory({ own }: SituationFacts, { differs }: GatheredF
   return keepOwnData(`${differs.member} has a different history than ${host.dataDir} (${differs.reason})`, host);
 }
 
-export function findContradictedBackup({ own }: SituationFacts, { dataDir }: HostFacts): Refusal | undefined {
+export function findContradictedBackup({ own }: SituationFacts, { name, dataDir, isPod }: HostFacts): Refusal | undefined {
   if (own?.differsFromBackup === undefined) return undefined;
   return new Refusal(
     'other-history',
     `${dataDir} has a different history than the newest backup (${own.differsFromBackup}): the members ${EMPTIED}`,
-    `to go back to that backup, add --latest; \`recover\` on a host that kept its data may find newer writes. If this host's data is right, run \`etcd-warden accept-cluster\`, or without a quorum add ${command('--from-data-dir', dataDir)}`,
+    `to go back to that backup, add --latest${isPod === true ? '' : '; `recover` on a host that kept its data may find newer writes'}. If the data of ${name} is right, run \`etcd-warden accept-cluster\`, or without a quorum add ${command('--from-data-dir', dataDir)}`,
   );
 }
 
-function keepOwnData(found: string, { name, dataDir }: HostFacts): Refusal {
+function keepOwnData(found: string, host: HostFacts): Refusal {
   return new Refusal(
     'other-history',
     `${found}: the other members ${EMPTIED}`,
-    `to recover from this host's data, add ${command('--from-data-dir', dataDir)}. If they are right, use \`${command('etcd-warden', 'member', 'replace', name)}\``,
+    `to recover from the data of ${host.name}, add ${command('--from-data-dir', host.dataDir)}. If they are right, ${toReplace(host)}`,
   );
+}
+
+/** Says how the operator gives up the data of this member. */
+export function toReplace({ name, isPod }: HostFacts): string {
+  return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', name)}\``;
 }

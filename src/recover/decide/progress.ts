@@ -8,7 +8,7 @@ export const RECORD_STEP = 'record';
 /** The only step that changes nothing on this host. */
 export const WAITING_STEP = 'stop-others';
 
-export function isUnfinished(run: PastRun | undefined): boolean {
+export function isUnfinished(run: Pick<PastRun, 'state'> | undefined): boolean {
   return run?.state === 'running' || run?.state === 'undoing';
 }
 

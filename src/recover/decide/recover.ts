@@ -2,7 +2,7 @@
 import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { findReturnedQuorum } from './gates.ts';
-import { findContradictedBackup, findEmptiedQuorum, findOtherHistory } from './history.ts';
+import { findContradictedBackup, findEmptiedQuorum, findOtherHistory, toReplace } from './history.ts';
 import { isDeclared, isRunning, locationOf, mustBeDeclared, othersOf, type Quorum, quorumOf } from './members.ts';
 import { STORE_STEPS } from './order.ts';
 import { bindingRunOf, hasStoppedHost, isHalfway, isUnfinished, RECORD_STEP, unfinishedRefusal } from './progress.ts';
@@ -12,6 +12,7 @@ import type {
   Facts,
   Gather,
   GatheredFacts,
+  HostFacts,
   NothingToDo,
   OldCluster,
   PastRebuild,
@@ -37,7 +38,7 @@ export function decideRecovery(facts: Facts): Outcome {
   const winner = current.clusterId === undefined ? undefined : supersededBy(situation.successions, current.clusterId);
   // Not even a repair is allowed in a superseded cluster. A rival that has not superseded it rules out only a rebuild.
   const superseding = undeclared.find(({ clusterId }) => clusterId === winner);
-  if (superseding !== undefined) return rivalRefusal(superseding);
+  if (superseding !== undefined) return refuseRival(superseding, host);
   if (winner !== undefined && command.named === '')
     return new Refusal(
       'rival',
@@ -63,8 +64,15 @@ export function decideRecovery(facts: Facts): Outcome {
   const mayRepair = quorum.state === 'yes' && command.named === '' && !isStranded;
   const repair = mayRepair ? decideRepair(facts, situation) : undefined;
   if (repair !== undefined) return repair;
-  if (undeclared[0] !== undefined) return rivalRefusal(undeclared[0]);
+  if (undeclared[0] !== undefined) return refuseRival(undeclared[0], host);
   return decideRebuild(facts, situation, { quorum: isStranded && quorum.state === 'unknown' ? { state: 'no' } : quorum, rivals });
+}
+
+/** A pod has no host to join from. */
+function refuseRival(rival: Rival, { isPod }: HostFacts): Refusal {
+  const refusal = rivalRefusal(rival);
+  const hint = `if cluster ${rival.clusterId} is gone and stays gone, add --lost ${rival.clusterId}, and name a source`;
+  return isPod === true ? new Refusal('rival', refusal.message, hint) : refusal;
 }
 
 /** The cluster of the newest backup is superseded too, unless it is itself a rival of this host's cluster. */
@@ -93,8 +101,7 @@ function decideRepair(facts: Facts, situation: SituationFacts): Outcome | undefi
   const isOnlyVoter = current.members.filter(({ learner }) => !learner).length === 1;
   if (isOnlyVoter && (health === 'healthy' || health === 'broken')) return undefined;
   if (history === undefined) return { action: 'gather', fact: 'history' };
-  const fault =
-    health === 'down' ? findFaultBesideData(facts, `use \`${commandOf('etcd-warden', 'member', 'replace', host.name)}\``) : undefined;
+  const fault = health === 'down' ? findFaultBesideData(facts, toReplace(host)) : undefined;
   return (
     findOtherHistory(situation, history, host) ?? fault ?? { action: 'repair', startMaySuffice: health === 'down' && isOnlyStopped(facts) }
   );
@@ -221,7 +228,7 @@ function findFaultBesideData({ host, situation, diagnosis }: Facts, toGoOn: stri
     new Refusal(
       'data-intact',
       `the data of ${host.name} is intact, but ${fault.message}`,
-      `${fault.fix}. \`etcd-warden doctor\` shows all steps. To replace the data anyway, ${toGoOn}`,
+      `${fault.fix}. ${host.isPod === true ? '' : '`etcd-warden doctor` shows all steps. '}To replace the data anyway, ${toGoOn}`,
     )
   );
 }

@@ -147,7 +147,9 @@ export interface Command {
 
 export interface HostFacts {
   readonly name: string;
+  /** As `--from-data-dir` takes it: for a pod, its PVC. */
   readonly dataDir: string;
+  readonly isPod?: boolean;
   readonly hasData: boolean;
   /** Of the data that is in the directory now. */
   readonly clusterId: string | undefined;

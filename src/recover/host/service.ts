@@ -15,7 +15,8 @@ import type { LocalMember } from './types.ts';
 export { START_TIMEOUT_MS } from '../../platform/service/start.ts';
 
 export function serviceOf(member: LocalMember): EtcdService {
-  const { platform, unit, dataDir } = member;
+  const { platform, unit, dataDir, pod } = member;
+  if (pod !== undefined) return pod.service;
   if (platform === 'systemd') return unitService(unit);
   // Without an API server, a pod stops only with the kubelet.
   return { ...staticPodService(unit, dataDir), findObstacle: (signal) => findPodsObstacle([unit], signal) };

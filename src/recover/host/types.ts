@@ -1,8 +1,9 @@
 import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { EtcdService } from '../../platform/service/types.ts';
 
 /** The member of this host, as it was before a recovery changed anything. It goes into the journal. */
 export interface LocalMember extends DataPaths {
-  readonly platform: 'kubeadm' | 'systemd';
+  readonly platform: 'kubeadm' | 'systemd' | 'statefulset';
   /** Such as `etcd.service`. */
   readonly label: string;
   /** The unit without `.service`, or the file name of the manifest without `.yaml`. */
@@ -28,4 +29,14 @@ export interface LocalMember extends DataPaths {
   readonly units?: readonly string[];
   /** The other active units that systemd stops together with etcd, or with those units. */
   readonly dependents: readonly string[];
+  /** Set in a helper pod, which has the volume of a StatefulSet's member. A rebuild there is for all pods at once. */
+  readonly pod?: MemberPod | undefined;
+}
+
+interface MemberPod {
+  readonly claim: string;
+  readonly initialCluster: string;
+  readonly service: EtcdService;
+  /** The members whose disks were read too. That tells more than their status. */
+  readonly compared: readonly string[];
 }

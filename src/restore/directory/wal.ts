@@ -42,7 +42,12 @@ const TERM = 1;
  * @param hasSnapshot false for a member of an empty cluster, which has no database yet and applies the entries
  * @returns the records of the only WAL file, without the zeros after them
  */
-export function encodeWal(member: NewMember, cluster: NewCluster, minor: EtcdMinor, { hasSnapshot = true } = {}): Buffer {
+export function encodeWal(
+  member: Pick<NewMember, 'id'>,
+  cluster: Pick<NewCluster, 'clusterId' | 'members'>,
+  minor: EtcdMinor,
+  { hasSnapshot = true } = {},
+): Buffer {
   const { confStateInWal, unsetFields } = FORMS[minor];
   const { members } = cluster;
   const frames: Buffer[] = [];
@@ -64,6 +69,8 @@ export function encodeWal(member: NewMember, cluster: NewCluster, minor: EtcdMin
       Buffer.concat([numberField(1, CONF_CHANGE_ENTRY), numberField(2, TERM), numberField(3, index + 1), bytesField(4, change)]),
     );
   });
+  // A member that joins gets everything from the leader.
+  if (members.length === 0) return Buffer.concat(frames);
   append(HARD_STATE, Buffer.concat([numberField(1, TERM), numberField(2, members[0]?.id ?? 0n), numberField(3, members.length)]));
   if (!hasSnapshot) return Buffer.concat(frames);
   append(
@@ -87,7 +94,7 @@ export function recordEncoder(): (type: number, data?: Buffer) => Buffer {
 }
 
 /** Encodes a raftpb.ConfState in which all members are voters. */
-export function encodeConfState({ members }: NewCluster, minor: EtcdMinor): Buffer {
+export function encodeConfState({ members }: Pick<NewCluster, 'members'>, minor: EtcdMinor): Buffer {
   return Buffer.concat([...members.map(({ id }) => numberField(1, id)), ...(FORMS[minor].unsetFields ? [numberField(5, 0)] : [])]);
 }
 

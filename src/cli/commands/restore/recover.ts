@@ -3,14 +3,14 @@ import { RECOVER_FLAGS } from '../../recover/flags.ts';
 
 export const definition = defineCommand({
   description:
-    "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
+    "Brings a cluster back after a disaster. On kubeadm or systemd, run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
   exitCodes: {
     0: 'the cluster works, or nothing is broken',
     1: 'an error; correct its cause, and run the same command again',
     2: 'invalid command line or configuration',
-    3: 'the cluster works, but a store lacks the record of the recovery or a backup; with --undo: a step is left for later',
+    3: 'the cluster works, but a store lacks the record of the recovery or a backup, or a pod is not ready; with --undo: a step is left for later',
     10: 'no usable data was found',
-    11: 'another `recover` is running on this host',
+    11: 'another `recover` is running on this host or StatefulSet',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'the data is damaged or does not match',
     14: 'refused, and nothing was changed. On RKE2, k3s and other platforms, it prints the plan',
@@ -21,6 +21,7 @@ export const definition = defineCommand({
     ['etcd-warden recover --lost n2,n3 --from s3://bucket/prefix', 'two hosts are gone, and this one has no configuration file'],
     ['etcd-warden recover --at 2026-11-22T10:00', 'point-in-time recovery of a running cluster; a time without a zone is UTC'],
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
+    ['etcd-warden recover --statefulset apisix/etcd', 'etcd in pods: replace a broken member, or recover from the newest PVC or backup'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   options: RECOVER_FLAGS,

@@ -12,12 +12,15 @@ import { command } from '../../../util/quote.ts';
 
 export interface GitOps {
   readonly controller: 'Argo CD' | 'Flux';
+  /** The object that is paused. */
+  readonly target: { readonly namespace: string; readonly resource: string; readonly name: string };
   readonly pause: readonly string[];
   readonly resume: readonly string[];
   /** What to do if the pause does not hold. */
   readonly notes: readonly string[];
 }
 
+export const FLUX_MANAGER = '--field-manager=flux-client-side-apply';
 const FLUX = { kustomize: 'kustomization.kustomize.toolkit.fluxcd.io', helm: 'helmrelease.helm.toolkit.fluxcd.io' };
 
 /** @returns the controllers whose labels or annotations are on the object. Argo CD before 3.0 often sets none */
@@ -37,7 +40,7 @@ export function gitOpsOf(object: JsonObject): GitOps[] {
   return [...(app === '' ? [] : [argoOf(namespace, app)]), ...flux];
 }
 
-const SKIP_RECONCILE = 'argocd.argoproj.io/skip-reconcile';
+export const SKIP_RECONCILE = 'argocd.argoproj.io/skip-reconcile';
 
 /** An ApplicationSet resets the annotations of its Applications as soon as they change, so the annotation is read back. */
 export function argoOf(namespace: string, app: string): GitOps {
@@ -48,6 +51,7 @@ export function argoOf(namespace: string, app: string): GitOps {
   const annotation = get(`annotations.${SKIP_RECONCILE.replaceAll('.', '\\.')}`);
   return {
     controller: 'Argo CD',
+    target: { namespace, resource: 'applications.argoproj.io', name: app },
     pause: [
       annotate('=true'),
       `sleep 5; [ "$(${annotation})" = true ] && echo paused || { echo 'NOT PAUSED: the annotation is gone'; false; }`,
@@ -63,7 +67,7 @@ export function argoOf(namespace: string, app: string): GitOps {
 }
 
 export function fluxOf(kind: string, namespace: string, name: string): GitOps {
-  const patch = ['kubectl', '-n', namespace, 'patch', kind, name, '--field-manager=flux-client-side-apply', '--type=merge', '-p'];
+  const patch = ['kubectl', '-n', namespace, 'patch', kind, name, FLUX_MANAGER, '--type=merge', '-p'];
   const suspend = (value: boolean): string => command(...patch, JSON.stringify({ spec: { suspend: value } }));
-  return { controller: 'Flux', pause: [suspend(true)], resume: [suspend(false)], notes: [] };
+  return { controller: 'Flux', target: { namespace, resource: kind, name }, pause: [suspend(true)], resume: [suspend(false)], notes: [] };
 }

@@ -10,7 +10,7 @@ import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../../platform/s
 import type { PodVolumeMount } from '../../../platform/statefulset/read.ts';
 import { ERRORS } from '../../../errors.ts';
 import { usageError } from '../../errors.ts';
-import type { PodMember, StatefulSetInput } from './types.ts';
+import type { PodMember, JobInput } from './types.ts';
 
 /** Labels the Jobs and their pods. No etcd Service may select them. */
 export const JOB_LABEL = 'etcd-warden/restore';
@@ -50,7 +50,7 @@ export interface JobParts {
   readonly initContainer?: { readonly name: string; readonly command: readonly string[] } | undefined;
 }
 
-export function jobOf(input: StatefulSetInput, parts: JobParts): JsonObject {
+export function jobOf(input: JobInput, parts: JobParts): JsonObject {
   const { set, warden } = input;
   const label = { [JOB_LABEL]: set.name.slice(0, 63) };
   const volumes = new Map<string, JsonObject>();
@@ -109,7 +109,7 @@ const IDENTITY = /^(?:azure\.workload\.identity|iam\.amazonaws\.com)\//;
 const CLIENT = /-client$/;
 
 /** Other labels are not copied, because a Service could select them. */
-function podMetadata({ set, warden, azureIdentity }: StatefulSetInput, { reads }: JobParts, label: JsonObject): JsonObject {
+function podMetadata({ set, warden, azureIdentity }: JobInput, { reads }: JobParts, label: JsonObject): JsonObject {
   const pods = reads ? [partOf(set.object, 'spec', 'template', 'metadata'), warden?.podMetadata] : [];
   const copied = (kind: string, ...patterns: readonly RegExp[]): JsonObject => {
     const entries = pods.map((pod) => partOf(pod, kind)).flatMap((each) => (isObject(each) ? Object.entries(each) : []));
@@ -130,7 +130,7 @@ function podMetadata({ set, warden, azureIdentity }: StatefulSetInput, { reads }
  * The files of a Secret belong to root, and to the pod's `fsGroup`. Without that group, only their mode lets another
  * user read them. Setting `fsGroup` instead would change the owner of all files on the etcd volume.
  */
-function readableBy(input: StatefulSetInput, volume: JsonObject): JsonObject {
+function readableBy(input: JobInput, volume: JsonObject): JsonObject {
   const pod = input.set.podSpec['securityContext'];
   const user = containerSecurity(input)['runAsUser'] ?? partOf(pod, 'runAsUser');
   const kind = ['secret', 'configMap', 'projected'].find((each) => isObject(volume[each]));
@@ -168,7 +168,7 @@ function withoutEmptyFields(object: Json | undefined): JsonObject {
 }
 
 /** @throws WardenError `usage` if only the etcd image defines the user */
-function containerSecurity({ set, owner }: StatefulSetInput): JsonObject {
+function containerSecurity({ set, owner }: JobInput): JsonObject {
   const context = withoutEmptyFields(set.container['securityContext']);
   if (owner !== undefined) return { ...context, runAsUser: owner.uid, runAsGroup: owner.gid };
   const configured = (name: string): Json | undefined => context[name] ?? partOf(set.podSpec, 'securityContext', name);
@@ -182,13 +182,13 @@ function containerSecurity({ set, owner }: StatefulSetInput): JsonObject {
 }
 
 /** A restore needs less than 256 MiB, regardless of the database size. */
-function resourcesOf({ set, warden }: StatefulSetInput): Json {
+function resourcesOf({ set, warden }: JobInput): Json {
   if (warden !== undefined && isObject(warden.container['resources'])) return warden.container['resources'];
   const cpu = (kind: string): JsonObject => pickNonEmpty(partOf(set.container, 'resources', kind) as JsonObject | undefined, ['cpu']);
   return { requests: { ...cpu('requests'), memory: '256Mi' }, limits: { ...cpu('limits'), memory: '512Mi' } };
 }
 
-function environmentOf({ warden, secret }: StatefulSetInput, { reads }: JobParts): JsonObject {
+function environmentOf({ warden, secret }: JobInput, { reads }: JobParts): JsonObject {
   if (!reads) return {};
   const omitted = [DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE, ...(secret === undefined ? [] : ['CREDENTIALS_DIRECTORY'])];
   const given = listOf(warden?.container['env']).filter((entry) => !omitted.includes(textOf(partOf(entry, 'name'))));
@@ -197,7 +197,7 @@ function environmentOf({ warden, secret }: StatefulSetInput, { reads }: JobParts
 }
 
 /** @param volumes receives the volumes that the mounts need */
-function volumeMounts(input: StatefulSetInput, parts: JobParts, volumes: Map<string, JsonObject>): JsonObject[] {
+function volumeMounts(input: JobInput, parts: JobParts, volumes: Map<string, JsonObject>): JsonObject[] {
   const { set, warden } = input;
   const mounts: JsonObject[] = [];
   const add = (mount: JsonObject, volume: JsonObject): void => {
@@ -228,14 +228,17 @@ function volumeMounts(input: StatefulSetInput, parts: JobParts, volumes: Map<str
   return mounts;
 }
 
-function certificateMounts({ members: [first] }: StatefulSetInput, paths: readonly string[]): readonly PodVolumeMount[] {
+function certificateMounts({ members: [first] }: JobInput, paths: readonly string[]): readonly PodVolumeMount[] {
   return (first?.pod.mounts ?? []).filter((mount) => mount.claim === undefined && paths.some((path) => path.startsWith(`${mount.path}/`)));
 }
 
-function secretSources({ secret, files, set }: StatefulSetInput, password: JsonObject | undefined): JsonObject[] {
+function secretSources(
+  { secret, files, set, filesSecret = restoreSecretName(set.name) }: JobInput,
+  password: JsonObject | undefined,
+): JsonObject[] {
   return [
     ...(secret === undefined ? [] : [{ secret: { name: secret } }]),
-    ...(files.length === 0 ? [] : [{ secret: { name: restoreSecretName(set.name) } }]),
+    ...(files.length === 0 ? [] : [{ secret: { name: filesSecret } }]),
     ...(password === undefined ? [] : [{ secret: password }]),
   ];
 }

@@ -7,9 +7,9 @@ import { unknownIn } from '../../../platform/statefulset/unknown-values.ts';
 import { readArgs, restoreArgv } from '../commands.ts';
 import type { PlanInput } from '../types.ts';
 import { SECRETS_MOUNT_PATH, jobOf } from './job-manifest.ts';
-import type { PlannedJob, PodMember, StatefulSetInput } from './types.ts';
+import type { JobInput, PlannedJob, PodMember, StatefulSetInput } from './types.ts';
 
-const NODE = '/nodejs/bin/node';
+export const NODE = '/nodejs/bin/node';
 /** A Job can fail because of a node or store failure. */
 const RETRIES = 2;
 /** `node -e` provides `fs` without an import. */
@@ -84,7 +84,7 @@ export function cleanUpJob({ pods, id }: JobPlan, member: PodMember): JsonObject
 }
 
 export function checkJob({ pods, id }: JobPlan): JsonObject {
-  const { flags, password, paths } = accessOf(pods);
+  const { flags, password, paths } = etcdAccessOf(pods);
   const urls = pods.members.flatMap(({ clientUrls }) => clientUrls).join(',');
   return jobOf(pods, {
     name: `etcd-check-${id}`,
@@ -105,7 +105,7 @@ interface Access {
 }
 
 /** Takes the client credentials from the pods: certificates, and in the Bitnami chart the root password. */
-function accessOf({ set, members, access: given }: StatefulSetInput): Access {
+export function etcdAccessOf({ set, members, access: given }: JobInput): Access {
   const pod = podOf(set, members[0]!.pod.ordinal);
   const knownSetting = (flag: string): string | undefined => {
     const value = pod.setting(flag);

@@ -26,12 +26,10 @@ export interface WardenContainer {
   readonly isSidecar: boolean;
 }
 
-/** The plan input that is specific to a StatefulSet. */
-export interface StatefulSetInput {
+/** What a Job or a helper pod needs to work on the volumes, and to reach the members and the stores. */
+export interface JobInput {
   readonly set: EtcdStatefulSet;
   readonly members: readonly PodMember[];
-  /** A member template with {@link ORDINAL} as its pod ordinal. Undefined if the member names are irregular. */
-  readonly pattern: PodMember | undefined;
   readonly warden: WardenContainer | undefined;
   readonly image: string;
   /** The owner of the etcd files, if the manifest does not specify one. */
@@ -46,6 +44,14 @@ export interface StatefulSetInput {
   readonly access: readonly string[];
   /** Files on this host that the flags refer to. The plan puts them into a Secret. */
   readonly files: readonly { readonly key: string; readonly path: string }[];
+  /** The name of that Secret. */
+  readonly filesSecret?: string;
+}
+
+/** The plan input that is specific to a StatefulSet. */
+export interface StatefulSetInput extends JobInput {
+  /** A member template with {@link ORDINAL} as its pod ordinal. Undefined if the member names are irregular. */
+  readonly pattern: PodMember | undefined;
   /** The command that takes a backup from this host if no etcd-warden container can. */
   readonly backup: string;
 }

@@ -1,0 +1,113 @@
+/** Reads what Kubernetes knows about the pods, nodes and PVCs of the members. */
+import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { START_REMEDIES } from '../../etcd/log/remedies.ts';
+import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
+import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import type { Volume } from '../decide/pods.ts';
+import type { GatheredFacts } from '../decide/types.ts';
+
+export interface PodState {
+  readonly name: string;
+  readonly member: PodMember;
+  /** The PVC of the data directory. */
+  readonly claim: string;
+  /** All its PVCs that exist. */
+  readonly claims: readonly JsonObject[];
+  readonly pod: JsonObject | undefined;
+  /** Undefined unless the pod is scheduled. */
+  readonly node: string | undefined;
+  /** The status of its etcd container. */
+  readonly container: Json | undefined;
+  /** Set if it is clear without a helper pod. */
+  readonly volume: Volume | undefined;
+}
+
+/** The data is intact after these failures, and new data would fail in the same way. */
+const FAULTS: ReadonlySet<string | undefined> = new Set([
+  'setting-conflict',
+  'setting-unknown',
+  'setting-invalid',
+  'permission-denied',
+  'file-missing',
+  'certificate-unusable',
+  'binary-too-old',
+] satisfies (keyof typeof START_REMEDIES)[]);
+
+export async function readPodStates(
+  kubectl: Kubectl,
+  set: EtcdStatefulSet,
+  members: readonly PodMember[],
+  signal: AbortSignal,
+): Promise<PodState[]> {
+  const names = members.flatMap(({ pod, mounts }) => [`pod/${pod.name}`, ...mounts.map(({ claim }) => `pvc/${claim}`)]);
+  const objects = await kubectl.get(names, signal);
+  const find = (kind: string, name: string | undefined): JsonObject | undefined =>
+    objects.find((each) => each['kind'] === kind && nameOf(each) === name);
+  const nodeOf = (pod: JsonObject | undefined): string | undefined => textOf(partOf(pod, 'spec', 'nodeName')) || undefined;
+  // Without this permission, a helper pod that does not start shows an unreachable node too, only later.
+  const nodes = await kubectl
+    .get(
+      [...new Set(objects.flatMap((each) => nodeOf(each) ?? []))].map((name) => `node/${name}`),
+      signal,
+    )
+    .catch(() => []);
+  return members.map((member) => {
+    const pod = find('Pod', member.pod.name);
+    const claims = member.mounts.map(({ claim }) => find('PersistentVolumeClaim', claim)).filter((claim) => claim !== undefined);
+    const node = nodeOf(pod);
+    const container = listOf(partOf(pod, 'status', 'containerStatuses')).find((each) => partOf(each, 'name') === set.container['name']);
+    const bound = claims.filter((claim) => partOf(claim, 'spec', 'volumeName') !== undefined).length;
+    const isPartial = bound > 0 && bound < member.mounts.length;
+    const itsNode = nodes.find((each) => nameOf(each) === node);
+    const reason = isPartial ? 'only one of the two PVCs of its pod has a volume' : findObstacle(claims, itsNode, node);
+    const volume: Volume | undefined = reason !== undefined ? { kind: 'unknown', reason } : bound > 0 ? undefined : { kind: 'absent' };
+    return { name: member.name, member, claim: member.mounts[0]!.claim!, claims, pod, node, container, volume };
+  });
+}
+
+function findObstacle(claims: readonly JsonObject[], node: JsonObject | undefined, nodeName: string | undefined): string | undefined {
+  if (node !== undefined && conditionOf(node, 'Ready') !== 'True') return `its node ${nodeName} is not ready`;
+  if (claims.some((claim) => partOf(claim, 'metadata', 'deletionTimestamp') !== undefined)) return 'it is being deleted';
+  if (claims.some((claim) => partOf(claim, 'status', 'phase') === 'Lost')) return 'its PersistentVolume is gone';
+  const isExclusive = claims.some((claim) => listOf(partOf(claim, 'spec', 'accessModes')).includes('ReadWriteOncePod'));
+  return isExclusive && nodeName !== undefined ? 'it is ReadWriteOncePod, and its etcd pod has it' : undefined;
+}
+
+export function conditionOf(object: JsonObject | undefined, type: string, field = 'status'): string {
+  return textOf(
+    partOf(
+      listOf(partOf(object, 'status', 'conditions')).find((each) => partOf(each, 'type') === type),
+      field,
+    ),
+  );
+}
+
+/** Returns what `kubectl get pods` would show, such as `CrashLoopBackOff`. */
+export function statusOf({ pod, container }: Pick<PodState, 'pod' | 'container'>): string {
+  if (pod === undefined) return 'no pod';
+  if (partOf(container, 'state', 'running') !== undefined) return partOf(container, 'ready') === true ? 'running' : 'running, not ready';
+  return textOf(partOf(container, 'state', 'waiting', 'reason') ?? partOf(container, 'state', 'terminated', 'reason')) || 'Pending';
+}
+
+/** Finds a fault that keeps the pod down whatever its data is. */
+export async function diagnosePod(kubectl: Kubectl, state: PodState, signal: AbortSignal): Promise<GatheredFacts['diagnosis']> {
+  const { pod, container, member } = state;
+  const { name } = member.pod;
+  if (pod === undefined || partOf(container, 'state', 'running') !== undefined) return { fault: undefined };
+  if (['state', 'lastState'].some((field) => partOf(container, field, 'terminated', 'reason') === 'OOMKilled'))
+    return { fault: { message: 'its etcd is killed for memory', fix: 'raise the memory limit of the container' } };
+  const status = statusOf(state);
+  if (status !== 'CrashLoopBackOff' && partOf(container, 'state', 'terminated') === undefined)
+    return {
+      fault: { message: `its pod has not started (${status})`, fix: `wait, or see why with \`${kubectl.line('describe', 'pod', name)}\`` },
+    };
+  const log = await kubectl.run(['logs', name, '-c', textOf(partOf(container, 'name')), '--tail=200'], { signal }).catch(() => '');
+  const { exit } = lastRunOf(log.split('\n'));
+  if (exit?.code === 'disk-full')
+    return { fault: { message: 'its volume is full', fix: 'enlarge the PVC, or remove other files from it' } };
+  if (exit?.cause === undefined || !FAULTS.has(exit.cause)) return { fault: undefined };
+  return { fault: { message: `its etcd exits with "${exit.text}"`, fix: START_REMEDIES[exit.cause].replace(/\.$/, '') } };
+}

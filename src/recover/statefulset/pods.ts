@@ -1,0 +1,137 @@
+/** Stops and starts the pods of a StatefulSet, and gives members new PVCs. Every call can be repeated. */
+import { WardenError } from '../../errors.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
+import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
+import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
+import { refused } from '../../restore/errors.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import { wait } from '../../util/waiting.ts';
+
+const POLL_MS = 500;
+/** A pod has 30 seconds to exit by default, and a chart may give it minutes. */
+const STOP_TIMEOUT_MS = 10 * 60_000;
+
+/** @returns false if the time ran out */
+export async function poll(isDone: () => Promise<boolean>, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  for (const deadlineMs = performance.now() + timeoutMs; performance.now() < deadlineMs; await wait(POLL_MS, signal))
+    if (await isDone()) return true;
+  return false;
+}
+
+export async function scale(kubectl: Kubectl, set: EtcdStatefulSet, replicas: number, signal: AbortSignal): Promise<void> {
+  await kubectl.patch(`statefulset/${set.name}`, { spec: { replicas } }, signal);
+}
+
+export async function listPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<JsonObject[]> {
+  return kubectl.get(
+    members.map(({ pod }) => `pod/${pod.name}`),
+    signal,
+  );
+}
+
+/** Only for pods whose node is off: nothing confirms that their processes have exited. */
+export async function forgetPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<void> {
+  for (const { pod } of members)
+    await kubectl.run(['delete', 'pod', pod.name, '--force', '--ignore-not-found', '--wait=false'], { signal });
+}
+
+/** Returns when no pod is left. */
+export async function stopPods(
+  kubectl: Kubectl,
+  set: EtcdStatefulSet,
+  { all, lost }: Record<'all' | 'lost', readonly PodMember[]>,
+  signal: AbortSignal,
+): Promise<void> {
+  await scale(kubectl, set, 0, signal);
+  let left: string[] = [];
+  const isStopped = async (): Promise<boolean> => {
+    left = (await listPods(kubectl, all, signal)).map(nameOf);
+    // The controller may not have seen the new size yet, and creates the pod again.
+    await forgetPods(
+      kubectl,
+      lost.filter(({ pod }) => left.includes(pod.name)),
+      signal,
+    );
+    await requireScaledDown(kubectl, set, signal);
+    return left.length === 0;
+  };
+  if (await poll(isStopped, STOP_TIMEOUT_MS, signal)) return;
+  throw new WardenError('timeout', `${left.join(', ')} did not stop`, { hint: 'if its node is off and stays off, name it in --lost' });
+}
+
+export async function requireScaledDown(kubectl: Kubectl, { name }: EtcdStatefulSet, signal: AbortSignal): Promise<void> {
+  const [object] = await kubectl.get([`statefulset/${name}`], signal);
+  if (partOf(object, 'spec', 'replicas') === 0) return;
+  throw new WardenError('surprise', `something has scaled the StatefulSet ${name} up again`, {
+    hint: 'pause the tool that manages it, such as Argo CD in another cluster',
+  });
+}
+
+/** Returns when the processes of the pod have exited. The StatefulSet creates it again. */
+export async function recreatePod(kubectl: Kubectl, { pod }: PodMember, signal: AbortSignal): Promise<void> {
+  await kubectl.run(['delete', 'pod', pod.name, '--ignore-not-found'], { signal, timeoutMs: STOP_TIMEOUT_MS });
+}
+
+/**
+ * Keeps the volumes of these PVCs when the PVCs go. One that is being deleted already goes with its pod.
+ * @returns the PersistentVolumes
+ */
+export async function retainVolumes(kubectl: Kubectl, claims: readonly JsonObject[], signal: AbortSignal): Promise<string[]> {
+  const bound = claims.flatMap((claim) => textOf(partOf(claim, 'spec', 'volumeName')) || []);
+  const names = (
+    await kubectl.get(
+      bound.map((name) => `pv/${name}`),
+      signal,
+    )
+  ).map(nameOf);
+  for (const name of names) await kubectl.patch(`pv/${name}`, { spec: { persistentVolumeReclaimPolicy: 'Retain' } }, signal);
+  return names;
+}
+
+/** Deletes the PVCs of a lost member. Call {@link retainVolumes} first. */
+export async function releaseClaims(
+  kubectl: Kubectl,
+  { member, claims }: { readonly member: PodMember; readonly claims: readonly JsonObject[] },
+  signal: AbortSignal,
+): Promise<void> {
+  for (const claim of claims) {
+    const object = `pvc/${nameOf(claim)}`;
+    const isGone = async (): Promise<boolean> =>
+      partOf((await kubectl.get([object], signal))[0], 'metadata', 'uid') !== partOf(claim, 'metadata', 'uid');
+    if (await isGone()) continue;
+    await kubectl.run(['delete', object, '--wait=false'], { signal });
+    // Every scheduled pod that names a PVC keeps it, also a helper that never started.
+    for (const pod of await kubectl.get(['pods'], signal)) {
+      const uses = listOf(partOf(pod, 'spec', 'volumes')).some(
+        (each) => partOf(each, 'persistentVolumeClaim', 'claimName') === nameOf(claim),
+      );
+      const isOurs = nameOf(pod) === member.pod.name || nameOf(pod).startsWith(`${member.pod.name}-recover-`);
+      if (uses && isOurs) await kubectl.run(['delete', 'pod', nameOf(pod), '--force', '--ignore-not-found', '--wait=false'], { signal });
+    }
+    if (!(await poll(isGone, STOP_TIMEOUT_MS, signal)))
+      throw new WardenError('timeout', `${object} is not deleted`, { hint: `\`${kubectl.line('describe', object)}\` shows what uses it` });
+  }
+}
+
+/** Returns the PVCs that the StatefulSet would create for a member. @throws WardenError `refused` if it has no template for one */
+export function claimsOf({ object }: EtcdStatefulSet, { mounts, pod }: PodMember): JsonObject[] {
+  return mounts.map(({ volume, claim }) => {
+    const template = listOf(partOf(object, 'spec', 'volumeClaimTemplates')).find((each) => partOf(each, 'metadata', 'name') === volume);
+    if (!isObject(template)) throw refused(`${pod.name} needs a new PVC ${claim}, and the StatefulSet has no template for it`, 'create it');
+    const own = partOf(template, 'metadata') as JsonObject;
+    const labels = { ...(own['labels'] as JsonObject), ...(partOf(object, 'spec', 'selector', 'matchLabels') as JsonObject) };
+    return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { ...own, name: claim!, labels }, spec: template['spec']! };
+  });
+}
+
+export async function createClaims(kubectl: Kubectl, set: EtcdStatefulSet, member: PodMember, signal: AbortSignal): Promise<void> {
+  for (const input of claimsOf(set, member)) {
+    const exists = async (): Promise<boolean> => (await kubectl.get([`pvc/${nameOf(input)}`], signal)).length > 0;
+    if (await exists()) continue;
+    await kubectl.run(['create', '-f', '-'], { signal, input }).catch(async (error: unknown) => {
+      // The StatefulSet's controller was first.
+      if (!(await exists())) throw error;
+    });
+  }
+}

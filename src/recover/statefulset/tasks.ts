@@ -1,0 +1,260 @@
+/** The work that a helper pod does: on the volume of one member, on the running members, and on the stores. */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { withFile } from '../../archive/file-access.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { takeFingerprints } from '../../catalog/history/fingerprints.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import { supersededBy } from '../../format/succession.ts';
+import type { RestoreRecord } from '../../format/types.ts';
+import { hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { exists, moveFile } from '../../local-data/files.ts';
+import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
+import { openReplace } from '../../member/replace/replace.ts';
+import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { readIdentity } from '../../platform/instances/list.ts';
+import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
+import { inspectDisk } from '../../restore/candidates/collect.ts';
+import { checkRestored } from '../../restore/check/check.ts';
+import { inspectDataDir } from '../../restore/from-data/inspect.ts';
+import { type RecoverContext, withCluster } from '../context.ts';
+import { majorityOf } from '../decide/members.ts';
+import type { Volume } from '../decide/pods.ts';
+import { compareWithBackup, withRecords } from '../history.ts';
+import { listMovedData, listOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
+import { START_TIMEOUT_MS } from '../host/service.ts';
+import type { LocalMember } from '../host/types.ts';
+import { AddressProbe } from '../old-cluster.ts';
+import { buildMember, verdictOf } from '../rebuild.ts';
+import { checkDiskSpace } from '../room.ts';
+import type { SourceRequest } from '../source.ts';
+import {
+  backUpSuccessor,
+  type BuiltCluster,
+  publishSuccessions,
+  storedSuccessions,
+  withdrawSuccessions,
+  writeRecords,
+} from '../succession.ts';
+import type { Rebuild } from '../types.ts';
+import { readWritten } from '../undo.ts';
+import { countOwnKeys } from '../writes.ts';
+import { holdVolume, releaseVolume } from './hold.ts';
+import { RECEIVED_DATABASE } from './protocol.ts';
+
+export interface TaskContext extends RecoverContext {
+  readonly member: LocalMember;
+  readonly request: SourceRequest;
+}
+
+/** What a volume had before the recovery. */
+export interface VolumeBefore {
+  readonly hasData: boolean;
+  /** An etcd that could not join leaves files, but no revision. */
+  readonly isEmpty: boolean;
+  /** The end of its raft log. */
+  readonly index: string | undefined;
+  readonly movedBefore: readonly string[];
+}
+
+interface Move extends Pick<MovedData, 'stamp' | 'successor'> {
+  readonly before: VolumeBefore;
+}
+
+/** The database that one pod has built, and that all others get. */
+export interface BuiltDatabase {
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+interface Built {
+  readonly record: RestoreRecord;
+  readonly notes: readonly StepNote[];
+  readonly oldData: readonly string[];
+}
+
+export const FINGERPRINT_SALT = 'pods';
+/** With a quorum, the recovery goes on without a member that is this late. */
+const LATE_MEMBER_MS = 120_000;
+/** The API server's `--etcd-prefix` is one of the first directories. */
+const MAX_PREFIXES = 20;
+const POLL_MS = 250;
+
+export const TASKS = {
+  async inspect(_: unknown, context: TaskContext): Promise<{ readonly volume: Volume; readonly before: VolumeBefore }> {
+    const { member, inputs, request, signal } = context;
+    const found =
+      member.hasData && !(await hasNeverJoined(member, signal))
+        ? await inspectDisk({ dataDir: member.dataDir, walDir: member.walDir }, signal)
+        : undefined;
+    const disk = found !== undefined && isUnreadable(found) ? await checkDisk(found, request.applier, inputs, context) : found;
+    const isEmpty = disk === undefined;
+    const before = { hasData: member.hasData, isEmpty, index: disk?.index, movedBefore: await listMovedData(member) };
+    if (disk === undefined) return { volume: { kind: 'empty' }, before };
+    const directory = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+    const fingerprints = await withRecords(directory?.database, signal, (records, head) =>
+      takeFingerprints(records, head, { salt: FINGERPRINT_SALT, signal }),
+    );
+    const differs = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
+    const isSuperseded = supersededBy(storedSuccessions(context), disk.clusterId ?? '') !== undefined;
+    const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
+    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], objection }, before };
+  },
+
+  /** Whether the API server keeps this StatefulSet in the etcd that it runs. */
+  async backsApiServer(set: { readonly path: string; readonly uid: string; readonly resourceVersion: string }, context: TaskContext) {
+    const access = accessOf(context.cluster);
+    const search = (endpoint: string): Promise<boolean> =>
+      withMember(access, endpoint, async (client) => {
+        const read = async (key: string, end?: string): Promise<ReturnType<typeof parseKeyValue> | undefined> => {
+          const range = { key: Buffer.from(key), ...(end !== undefined && { rangeEnd: Buffer.from(end), keysOnly: true }) };
+          return (await client.page({ ...range, limit: 1n, serializable: true }, context.signal)).records.map(parseKeyValue)[0];
+        };
+        // `0` follows the slash.
+        for (let [from, tried] = ['/', 0]; tried < MAX_PREFIXES; tried++) {
+          const prefix = /^\/[^/]*/.exec(String((await read(from, '0'))?.key ?? ''))?.[0];
+          if (prefix === undefined) break;
+          const found = await read(`${prefix}/statefulsets/${set.path}`);
+          const isCurrent = found !== undefined && found.modRevision >= BigInt(set.resourceVersion);
+          if (isCurrent && (found.value.includes(set.uid) || found.value.indexOf('k8s:enc:') === 0)) return true;
+          from = `${prefix}0`;
+        }
+        return false;
+      });
+    const responding = await new AddressProbe(context.member, context).sight([]);
+    return (await Promise.all(responding.map(({ endpoint }) => search(endpoint).catch(() => false)))).includes(true);
+  },
+
+  async checkSpace(bytes: number, { member }: TaskContext): Promise<void> {
+    await checkDiskSpace(member, { bytes, defragments: false, scratch: undefined });
+  },
+
+  async hasQuorum(_: unknown, context: TaskContext): Promise<boolean> {
+    const probe = new AddressProbe(context.member, context);
+    const reads = (await probe.sight([])).map(({ endpoint }) =>
+      withMember(accessOf(context.cluster), endpoint, (client) => client.linearizableRead(context.signal)),
+    );
+    return (await Promise.allSettled(reads)).some(({ status }) => status === 'fulfilled');
+  },
+
+  async restore(input: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built & { readonly database: BuiltDatabase }> {
+    const built = await build(input, context);
+    return { ...built, database: await readDigest(databaseOf(context.member), context.signal) };
+  },
+
+  /** Builds the member from the database that it has received. That has its final content already. */
+  async copy({ database, rebuild, ...move }: Move & { readonly rebuild: Rebuild; readonly database: BuiltDatabase }, context: TaskContext) {
+    if ((await readDigest(RECEIVED_DATABASE, context.signal)).sha256 !== database.sha256)
+      throw new WardenError('snapshot-hash-mismatch', `the database was damaged on its way to ${context.member.name}`);
+    const source = { kind: 'file', path: RECEIVED_DATABASE, identity: undefined, revision: undefined } as const;
+    const built = await build({ ...move, rebuild: { ...rebuild, source, bump: undefined, only: [], without: [] } }, context);
+    await rm(RECEIVED_DATABASE);
+    return built;
+  },
+
+  /** Waits until a member with a prepared volume has joined, promotes it, and compares its data. */
+  async finishReplace(degraded: boolean, context: TaskContext): Promise<ProcedureOutcome> {
+    const { member, cluster, waitMs } = context;
+    const request = { cluster: cluster.name, member: member.name, peerUrls: member.peerUrls, degraded, waitMs, healthy: false };
+    const elsewhere = { dataPaths: undefined, managedBy: undefined, dataMoved: true, platform: 'plain' } as const;
+    const others = withCluster(context, { ...cluster, endpoints: cluster.endpoints.filter((url) => url !== member.clientUrl) });
+    const task = await openReplace({ ...request, ...elsewhere }, others, { timing: { pollMs: POLL_MS } });
+    try {
+      const { steps, warnings } = await task.run({ print: () => undefined, confirm: undefined, onStep: () => undefined });
+      return { steps, warnings };
+    } finally {
+      await task.close();
+    }
+  },
+
+  async check({ rebuild, restoreRecord }: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
+    const compareRecord = restoreRecord!;
+    const deadlineMs = performance.now() + START_TIMEOUT_MS;
+    for (;;) {
+      const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
+      const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
+      const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
+      if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
+      if (result.outcome !== 'waiting' || performance.now() > deadlineMs)
+        return verdictOf(result, rebuild, compareRecord, 'read the logs of the pods');
+    }
+  },
+
+  async record(built: BuiltCluster, context: TaskContext) {
+    const responding = await new AddressProbe(context.member, context).accessTo(built.successor);
+    const access = responding ?? accessOf(context.cluster);
+    // Only `--undo` needs the count, for its screen.
+    const ownKeyCount = await countOwnKeys(access, context).catch(() => 0);
+    return { ownKeyCount, notes: await writeRecords(built, access, context) };
+  },
+
+  publish: async (built: BuiltCluster, context: TaskContext) => owing(built, await publishSuccessions(built, context)),
+  backup: async (built: BuiltCluster, context: TaskContext) =>
+    owing(built, await backUpSuccessor(built, context.cluster.endpoints, context)),
+
+  async withdraw(built: BuiltCluster, context: TaskContext) {
+    const withdrawn = (built.successions ?? []).map((each) => ({ ...each, withdrawn: true as const }));
+    return owing(built, await withdrawSuccessions(built, withdrawn, context));
+  },
+
+  async readWritten(built: BuiltCluster & { readonly ownKeyCount?: number }, context: TaskContext) {
+    const { revisions, keys } = await readWritten({ ...built, member: context.member }, context);
+    return { revisions: String(revisions), keys };
+  },
+
+  /** `kept` is where the new data was moved. */
+  async putBack(move: Move, { member, now }: TaskContext): Promise<{ readonly kept: readonly string[]; readonly isHeld: boolean }> {
+    await releaseVolume(member);
+    const kept = await putOldDataBack(movedOf(move, member));
+    // A volume that was replaced since has only new data, or none.
+    const isNew = move.successor !== undefined && (await readIdentity(member))?.clusterId === move.successor;
+    const isHeld = move.before.isEmpty || isNew || !(await hasData(member.dataDir));
+    if (isHeld) await holdVolume(member, now());
+    await setRemovalLogAside(member);
+    return { kept, isHeld };
+  },
+} as const;
+
+export function databaseOf({ dataDir }: Pick<LocalMember, 'dataDir'>): string {
+  return join(dataDir, 'member/snap/db');
+}
+
+/** An etcd that exits because the cluster knows its member already leaves a database without buckets, and no WAL. */
+async function hasNeverJoined(member: LocalMember, signal: AbortSignal): Promise<boolean> {
+  if (await exists(walDirectoryOf(member))) return false;
+  if (!(await exists(databaseOf(member)))) return true;
+  const records = withFile(databaseOf(member), async (file) => (await openBolt(file, signal)).bucket('key', signal));
+  return (await records.catch(asError)) === undefined;
+}
+
+function movedOf({ before, ...move }: Move, member: LocalMember): MovedData & { readonly member: LocalMember } {
+  return { ...move, movedBefore: before.movedBefore, member: { ...member, hasData: before.hasData } };
+}
+
+async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built> {
+  const moved = movedOf(move, context.member);
+  await releaseVolume(context.member);
+  await setRemovalLogAside(context.member);
+  return { ...(await buildMember({ ...moved, rebuild }, context.request, context)), oldData: await listOldData(moved) };
+}
+
+/** A pod of an older Bitnami chart that finds this file deletes its data. The file says that its member was removed. */
+export async function setRemovalLogAside({ dataDir }: LocalMember): Promise<void> {
+  const path = join(dirname(dataDir), 'member_removal.log');
+  if (await exists(path)) await moveFile(path, `${path}.before-restore`);
+}
+
+async function readDigest(path: string, signal: AbortSignal): Promise<BuiltDatabase> {
+  const hash = createHash('sha256');
+  await pipeline(createReadStream(path, { highWaterMark: 1 << 20 }), hash, { signal });
+  return { bytes: (await stat(path)).size, sha256: hash.digest('hex') };
+}
+
+function owing({ owesStores = false }: BuiltCluster, notes: StepNote[]): { readonly owesStores: boolean; readonly notes: StepNote[] } {
+  return { owesStores, notes };
+}
