@@ -42,7 +42,9 @@ spec:
       {{- end }}
     - ports: [{ protocol: TCP, port: 2379 }]
       {{- with .Values.networkPolicy.etcdFrom }}
-      from: {{ append . (dict "podSelector" (dict "matchLabels" (include "etcd-warden.labels" $ | fromYaml))) | toYaml | nindent 8 }}
+      {{- $own := dict "podSelector" (dict "matchLabels" (include "etcd-warden.labels" $ | fromYaml)) }}
+      {{- $restore := dict "podSelector" (dict "matchLabels" (dict "etcd-warden/restore" $.Values.sidecar.name)) }}
+      from: {{ concat . (list $own $restore) | toYaml | nindent 8 }}
       {{- end }}
     # The daemons query each other about their volumes.
     - ports: [{ protocol: TCP, port: 2380 }, { protocol: TCP, port: {{ include "etcd-warden.port" . }} }]
