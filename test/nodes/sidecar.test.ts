@@ -68,7 +68,7 @@ test('an empty pod does not start while its peers are down, and they start witho
 test('two empty pods form no quorum, and doctor advises a restore', async () => {
   await release.loseVolumes('etcd-1');
   const { steps } = await release.diagnose('etcd-0', 'the PVCs data-etcd-0, data-etcd-1 were lost');
-  expect(steps).toMatchObject([{ title: 'restore the cluster' }]);
+  expect(steps).toMatchObject([{ title: 'recover the cluster' }, { title: 'or restore it manually' }]);
   for (const pod of ['etcd-0', 'etcd-1']) await release.expectNoStart(pod);
 });
 

@@ -9,7 +9,7 @@ export type FlagsFor = (commandName: string) => readonly string[];
 export const ETCD_ONLY: ReadonlySet<string> = new Set(['maintain', 'compact', 'defrag', 'disarm', 'member']);
 
 /** A command with these flags uses a different configuration, or contacts neither the cluster nor the stores. */
-const SELF_CONTAINED = /\s--(?:config|check)\b/;
+const SELF_CONTAINED = /\s--(?:config|check|statefulset)\b/;
 /** A command with these flags needs no store. `--log` passes its connection flags on to the commands that it prints. */
 const NO_STORE = /\s--(?:cluster-only|log)\b/;
 /** These arguments make a command connect to the cluster, which it otherwise does not. */

@@ -6,6 +6,7 @@ import { moveCommand } from '../../member/replace/step-text.ts';
 import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
+import { recoverPodsStep } from './recover.ts';
 import type { AdviceFacts } from './types.ts';
 
 export const KUBECTL_HOST = 'a host with kubectl';
@@ -96,11 +97,11 @@ export function guardPatch(isOn: boolean): object {
 }
 
 /** Only the operator knows how another chart starts its pods. */
-function manualReplacement(label: string, flags: readonly string[], why: string, { warden }: AdviceFacts): Step[] {
+function manualReplacement(label: string, flags: readonly string[], why: string, { warden, host }: AdviceFacts): Step[] {
   return [
+    { ...recoverPodsStep(host?.unit ?? 'NAMESPACE/NAME', `replace ${label} with one command`), why },
     {
-      title: `make sure that the pod of ${label} starts with an empty data directory and --initial-cluster-state=existing`,
-      why,
+      title: `or make sure that the pod of ${label} starts with an empty data directory and --initial-cluster-state=existing`,
       commands: [],
       notes: ["in the chart's `sidecar` mode, run `etcd-warden doctor` in one of the pods instead: it prints all commands"],
       decision: true,

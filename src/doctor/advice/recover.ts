@@ -4,6 +4,7 @@ import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import type { Adviser, AdviceFacts } from './types.ts';
 
@@ -26,19 +27,34 @@ export function restoreSteps(facts: AdviceFacts): Step[] {
       ? { commands: [pods === undefined ? planner : planCommand(pods, planner)], answer: ANSWER, notes }
       : { commands: [], notes: ['docs/restore.md has the steps'] }),
   };
-  if (mayRecover(host))
-    return [
-      recoverStep(facts, notes),
-      {
-        ...plan,
-        title: `${title}, as an alternative: restore the cluster manually`,
-        why: MANUAL_REASON,
-        ...(hasStore ? { notes: [] } : {}),
-      },
-    ];
-  if (!hasStore || pods === undefined || viaKubectlExec(pods, planner) !== planner) return [plan];
-  const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan';
-  return [{ ...plan, notes: [...notes, image] }];
+  const first =
+    pods === undefined ? mayRecover(host) && recoverStep(facts, notes) : recoverPodsStep(pods, `${title}: recover the cluster`, notes);
+  if (first === false) return [plan];
+  const why = pods === undefined ? MANUAL_REASON : 'the plan needs etcd-warden only in the pods, but reads no volume';
+  const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION';
+  const isOutside = pods !== undefined && viaKubectlExec(pods, planner) === planner;
+  return [
+    first,
+    {
+      ...plan,
+      title: `${title}, as an alternative: restore the cluster manually`,
+      why,
+      ...(hasStore && { notes: isOutside ? [image] : [] }),
+    },
+  ];
+}
+
+/** @param unit `NAMESPACE/NAME`, whose namespace may be unknown */
+export function recoverPodsStep(unit: string, title: string, notes: readonly string[] = []): Step {
+  return {
+    title,
+    why: LAST_RESORT,
+    where: 'a host with kubectl and etcd-warden',
+    commands: [command('etcd-warden', 'recover', '--statefulset', unit.replace(/^\//, ''))],
+    answer: 'what each PVC has, what it would do and what is lost, then a question',
+    notes,
+    decision: true,
+  };
 }
 
 /** `--lost` is never part of the command: with it, the operator states that those hosts are off. */

@@ -84,7 +84,8 @@ test('an interrupted replacement is resumed', () => {
 test('two lost PVCs need a restore', () => {
   const { findings, steps } = adviceFor([podMember(0, { is: 'deaf' }), down(1), down(2)], ['present', 'none', 'none']);
   expect(findings[0]?.measured).toContain('the PVCs data-etcd-1, data-etcd-2 were lost');
-  expect(steps.map(({ title }) => title)).toEqual(['restore the cluster']);
+  expect(steps.map(({ title }) => title)).toEqual(['recover the cluster', 'or restore it manually']);
+  expect(steps[0]?.commands).toEqual([expect.stringMatching(/^etcd-warden recover --statefulset \S*etcd$/)]);
 });
 
 test('with one lost PVC, the stopped pods with data are started first', () => {
@@ -92,13 +93,15 @@ test('with one lost PVC, the stopped pods with data are started first', () => {
   expect(steps.map(({ title }) => title)).toEqual([
     'get the pod etcd-1 running: it keeps its data',
     'get the pod etcd-2 running: it keeps its data',
-    expect.stringMatching(/^only if a majority/),
+    expect.stringMatching(/^only if a majority.*: recover the cluster$/),
+    expect.stringMatching(/^only if a majority.*: restore the cluster manually$/),
   ]);
 });
 
 test('if all volumes are empty, the operator chooses between a restore and an empty cluster', () => {
   const { steps } = adviceFor([], ['none', 'none', 'none'], { more: [{ code: 'no-quorum', measured: '' }] });
   expect(steps).toMatchObject([
+    { decision: true, commands: [expect.stringContaining('recover --statefulset')] },
     { decision: true, commands: [expect.stringContaining('restore --latest --plan')] },
     { decision: true, commands: [expect.stringMatching(/exec etcd-0 .* touch \/var\/lib\/etcd-volume\/new-cluster$/)] },
   ]);

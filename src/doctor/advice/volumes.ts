@@ -96,9 +96,10 @@ function lostQuorum(finding: Finding, facts: AdviceFacts): Finding {
   const stopped = pods.filter((pod) => !empty.includes(pod) && !running.includes(pod));
   if (empty.length === 0 && running.length * 2 > pods.length) return finding;
   const isMajorityLost = empty.length * 2 >= pods.length;
-  const restore = restoreSteps(facts).map((step) =>
-    isMajorityLost ? { ...step, title: 'restore the cluster', why: 'too few members have data to form a quorum' } : step,
-  );
+  const why = 'too few members have data to form a quorum';
+  const retitled = (title: string): Step[] =>
+    restoreSteps(facts).map((step, index) => (index === 0 ? { ...step, title, why } : { ...step, title: 'or restore it manually' }));
+  const restore = isMajorityLost ? retitled('recover the cluster') : restoreSteps(facts);
   const { dataDir } = sidecar.pod;
   if (empty.length === pods.length && dataDir !== undefined) {
     const [first = ''] = pods;
@@ -111,7 +112,7 @@ function lostQuorum(finding: Finding, facts: AdviceFacts): Finding {
       decision: true,
     };
     const cause = 'no volume has etcd data: the cluster is new, or all its PVCs were lost';
-    const restoreIfOld = restore.map((step) => ({ ...step, title: 'if the cluster has existed before: restore it' }));
+    const restoreIfOld = retitled('if the cluster has existed before: recover it');
     return { ...finding, measured: `${cause}; ${finding.measured}`, steps: [...restoreIfOld, create] };
   }
   const steps = [...(isMajorityLost ? [] : stopped.map((pod) => inspectStep(pod, facts))), ...restore];

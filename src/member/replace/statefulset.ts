@@ -28,7 +28,7 @@ export function statefulSetGates(state: ReplaceState, { pod, isManaged, hasPlatf
       ? []
       : refusal(
           `${name} is a pod of the StatefulSet ${set.name}, which may not be able to start it as a joining member`,
-          "in the chart's `sidecar` mode, run `etcd-warden doctor` in one of the pods: it prints the commands. Otherwise make sure that the pod starts with an empty data directory and --initial-cluster-state=existing, then add --platform plain",
+          '`etcd-warden recover --statefulset NAMESPACE/NAME` replaces it from a host with kubectl. Or make sure that the pod starts with an empty data directory and --initial-cluster-state=existing, then add --platform plain',
         );
   if (pod.kind === 'unguarded')
     return refusal(
