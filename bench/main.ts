@@ -56,7 +56,7 @@ const USAGE = `npm run bench -- NAME
     [--s3]                             in S3 instead of a directory
   outage                             time of commands while two of three hosts are powered off
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
-  recover [--rounds 5]               time from the question to a ready API server and to three voters on test nodes, against the manual steps
+  recover [--rounds 5] [--platform kubeadm|statefulset]   time from the question to a recovered cluster on test nodes, against the manual steps
   damage [--rounds 5] [--seed 1]     what is recovered from the files of a disk that lies
     [--only power|leaves]              only power cuts, or only single leaves
     [--with etcd]                      also etcd's own start, and \`bbolt surgery revert-meta-page\`
@@ -84,6 +84,7 @@ const { positionals, values } = parseArgs({
     databases: { type: 'string', default: '170MiB,2GiB' },
     with: { type: 'string' },
     s3: { type: 'boolean', default: false },
+    platform: { type: 'string' },
     'skip-build': { type: 'boolean', default: false },
     other: { type: 'string' },
     only: { type: 'string' },
@@ -113,7 +114,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   catalog: () => benchCatalog({ rounds: Number(values.rounds), backups: Number(values.backups ?? 20_000), s3: values.s3 }),
   outage: () => benchOutage(),
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
-  recover: () => benchRecover({ rounds: Number(values.rounds) }),
+  recover: () => benchRecover({ rounds: Number(values.rounds), platform: values.platform }),
   damage: () => benchDamage({ ...comparison, seed: Number(values.seed), only: values.only }),
   idle: () => benchIdle({ gib: gib(0.1) }),
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),

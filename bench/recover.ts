@@ -13,6 +13,7 @@ import { keptNetwork, WORKSTATION_S3 } from '../test/support/nodes/shared.ts';
 import { until } from '../test/support/processes.ts';
 import { program } from '../tools/programs.ts';
 import { summarize, table, verdict } from './measure.ts';
+import { benchRecoverStatefulSet } from './recover-statefulset.ts';
 
 const LIMITS = { readySeconds: 60, votersSeconds: 180 };
 const DATABASE_MB = 200;
@@ -26,25 +27,37 @@ interface Times {
   readonly votersSeconds: number;
 }
 
-export async function benchRecover({ rounds }: { readonly rounds: number }): Promise<boolean> {
+/** @param platform `kubeadm` or `statefulset`; undefined for both */
+export async function benchRecover({
+  rounds,
+  platform,
+}: {
+  readonly rounds: number;
+  readonly platform: string | undefined;
+}): Promise<boolean> {
   spawnSync(process.execPath, [join(import.meta.dirname, '../tools/setup.cjs'), 'nodes'], { stdio: 'inherit' });
   const kept = keptNetwork();
   const network = kept ?? (await startNetwork());
   const cluster = new Cluster(network);
+  try {
+    const pods = platform === 'kubeadm' || (await benchRecoverStatefulSet(cluster, rounds));
+    return (platform === 'statefulset' || (await benchKubeadm(cluster, rounds))) && pods;
+  } finally {
+    if (kept === undefined) await network.stop();
+  }
+}
+
+async function benchKubeadm(cluster: Cluster, rounds: number): Promise<boolean> {
   const candidates = [
     { name: 'recover', run: withRecover, times: [] as Times[] },
     { name: 'by hand, from a snapshot', run: byHand, times: [] as Times[] },
   ];
-  try {
-    for (const name of ['etcdctl', 'etcdutl'] as const) await network.copyIn(program(name, '3.7'), `${SHARED}/bench/${name}`);
-    for (let round = 0; round < rounds; round++)
-      for (const { run, times } of round % 2 === 0 ? candidates : candidates.toReversed()) {
-        await loseQuorum(cluster);
-        times.push(await run(cluster));
-      }
-  } finally {
-    if (kept === undefined) await network.stop();
-  }
+  for (const name of ['etcdctl', 'etcdutl'] as const) await cluster.network.copyIn(program(name, '3.7'), `${SHARED}/bench/${name}`);
+  for (let round = 0; round < rounds; round++)
+    for (const { run, times } of round % 2 === 0 ? candidates : candidates.toReversed()) {
+      await loseQuorum(cluster);
+      times.push(await run(cluster));
+    }
   const medians = candidates.map(({ times }) => ({
     readySeconds: summarize(times.map((each) => each.readySeconds)).median,
     votersSeconds: summarize(times.map((each) => each.votersSeconds)).median,
