@@ -83,6 +83,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   });
 
   test('two emptied members that have formed a cluster with the old IDs do not replace the only one with the data', async () => {
+    await stopAll();
     for (const member of ['etcd-0', 'etcd-1']) await pods.inVolume(member, 'rm -r data');
     await kubectl('scale statefulset etcd --replicas=2');
     await until(() => cluster.workstation.succeeds(`${pods.kubectl} exec etcd-0 -- etcdctl put emptied 1`), 'they have no quorum', WAIT);
