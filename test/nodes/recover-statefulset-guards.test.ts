@@ -131,6 +131,11 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
     expect(await pods.recover(WITH_IMAGE)).toContain('REPAIRED: etcd-1 was replaced');
     expect(await pods.keys('first', 'etcd-1')).toEqual(['first']);
   });
+
+  test('an undo needs no store, and says that the old cluster had no quorum', async () => {
+    expect(await pods.recover([...WITH_IMAGE, '--undo'])).toMatch(/ETCD WILL BE DOWN.*UNDONE/);
+    expect(await pods.recover([...WITH_IMAGE, '--undo'])).toContain('already undone');
+  });
 });
 
 describe('a StatefulSet with a password, whose node is lost', { timeout: 1_800_000 }, () => {

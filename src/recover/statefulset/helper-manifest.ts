@@ -22,7 +22,7 @@ const COPY_ETCD = `PATH=$PATH:/usr/local/bin; ${HELPER_DIRECTORY}/busybox cp "$(
 export function helperManifestOf(input: JobInput, name: string, member: PodMember | undefined, node: string | undefined): JsonObject {
   const { set } = input;
   const { paths, password } = etcdAccessOf(input);
-  const command = [BUSYBOX, 'sh', '-c', `trap exit TERM; ${BUSYBOX} sleep ${LIFETIME_SECONDS} & wait`];
+  const command = [BUSYBOX, 'sh', '-c', `trap 'exit 0' TERM; ${BUSYBOX} sleep ${LIFETIME_SECONDS} & wait`];
   const job = jobOf(input, { name, args: [], command, member, reads: true, retries: 0, paths, password });
   const { metadata, spec } = partOf(job, 'spec', 'template') as Record<'metadata' | 'spec', JsonObject>;
   const container = listOf(spec['containers'])[0] as JsonObject;

@@ -36,6 +36,7 @@ export interface PodJournal extends RunProgress, BuiltCluster {
   readonly lostAs: readonly string[];
   /** The name of the cluster in the stores. */
   readonly cluster: string;
+  readonly hasStores: boolean;
   /** The `persistentVolumeClaimRetentionPolicy` to put back. */
   retention?: Json | undefined;
   /** The GitOps objects that this recovery has paused, and has to resume. */

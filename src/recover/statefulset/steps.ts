@@ -40,7 +40,10 @@ export interface PodStep {
 /** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
 export const STOPPING_STEPS = ['pause-gitops', 'keep-claims', 'stop-etcd', 'replace-claims'].flatMap((name) => [name, `undo-${name}`]);
 
-export function rebuildSteps(run: PodRun, { builder, rebuild }: Pick<PodJournal, 'builder' | 'rebuild'>): PodStep[] {
+export function rebuildSteps(
+  run: PodRun,
+  { builder, rebuild, hasStores }: Pick<PodJournal, 'builder' | 'rebuild' | 'hasStores'>,
+): PodStep[] {
   const { pods, helpers } = run;
   const others = pods.filter(({ name }) => name !== builder);
   const renewed = pods.filter(({ volume }) => volume.kind === 'absent' || volume.kind === 'unknown');
@@ -61,7 +64,7 @@ export function rebuildSteps(run: PodRun, { builder, rebuild }: Pick<PodJournal,
     others.length > 0 && ['copy', `copy it to ${namesOf(others)} in the same way`, (journal) => copy(run, others, journal)],
     [
       'start-etcd',
-      'start all etcd pods',
+      `scale the StatefulSet to ${pods.length}`,
       async (journal) => {
         journal.mayHaveServed = true;
         await run.save(journal);
@@ -78,9 +81,9 @@ export function rebuildSteps(run: PodRun, { builder, rebuild }: Pick<PodJournal,
         return notes;
       },
     ],
-    ['publish', 'record that in the stores too', inStores('publish')],
+    hasStores && ['publish', 'record that in the stores too', inStores('publish')],
     resumingStep(run),
-    ['backup', 'take a backup', inStores('backup')],
+    hasStores && ['backup', 'take a backup', inStores('backup')],
   ]);
 }
 
@@ -91,7 +94,7 @@ export function undoStops({ replicas }: EtcdStatefulSet, { before, done }: PodJo
 
 export function undoSteps(run: PodRun, recorded: PodJournal): PodStep[] {
   const { helpers, set } = run;
-  const { successions } = recorded;
+  const { successions, hasStores } = recorded;
   const stops = undoStops(set, recorded);
   const withdraw = async (journal: PodJournal): Promise<StepNote[]> => {
     const { owesStores, notes } = await helpers.run(await helpers.spare(), 'withdraw', journal);
@@ -101,8 +104,8 @@ export function undoSteps(run: PodRun, recorded: PodJournal): PodStep[] {
   return stepsOf([
     ...(stops ? stoppingSteps(run, false) : []),
     stops && ['restore', 'put the old data back, and keep the new data next to it', (journal) => putBack(run, journal)],
-    successions !== undefined && ['withdraw', 'withdraw the succession in the stores', withdraw],
-    ['start-etcd', 'start the etcd pods', (journal) => start(run, journal.replicas)],
+    hasStores && successions !== undefined && ['withdraw', 'withdraw the succession in the stores', withdraw],
+    ['start-etcd', `scale the StatefulSet to ${recorded.replicas}, as it was`, (journal) => start(run, journal.replicas)],
     resumingStep(run),
   ]).map((step) => ({ ...step, name: `undo-${step.name}` }));
 }

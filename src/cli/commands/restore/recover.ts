@@ -25,7 +25,7 @@ export const definition = defineCommand({
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   options: RECOVER_FLAGS,
-  shows: ['identity-file', 'signing-trusted'],
+  shows: ['identity-file', 'signing-trusted', 'initial-cluster'],
   uses: ['stores'],
   // It finds the connection itself, for the member that it works on.
   connects: () => false,

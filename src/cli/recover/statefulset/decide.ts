@@ -22,6 +22,7 @@ import { VolumeReady } from '../../../recover/statefulset/volume-service.ts';
 import type { Rebuild } from '../../../recover/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import { render } from '../../output/text.ts';
+import { hasStores } from '../../selection.ts';
 import type { Screen } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
 import { rebuildScreen } from '../rebuild-screen.ts';
@@ -56,6 +57,8 @@ export interface PodRebuild extends Found, Pick<Screen, 'json'> {
   readonly decision: RebuildDecision;
   readonly rebuild: Omit<Rebuild, 'lost'>;
   readonly earlier: readonly Succession[];
+  /** A store is configured, even if it does not respond. */
+  readonly hasStores: boolean;
   readonly databaseBytes: number;
   /** The members whose data has another history. */
   readonly differing: readonly string[];
@@ -178,7 +181,7 @@ async function describeRebuild(
   decision: RebuildDecision,
   findings: Findings,
   found: Found,
-  { others, width, isConfirmed }: DecideInput,
+  { named, others, width, isConfirmed }: DecideInput,
   call: { readonly invocation: RecoverInvocation; readonly context: TaskContext; readonly member: LocalMember },
 ): Promise<PodRebuild> {
   if (isConfirmed) throw new WardenError('no-quorum', 'the cluster has lost its quorum since the confirmation');
@@ -200,8 +203,9 @@ async function describeRebuild(
     ...found,
     action: 'rebuild',
     decision,
-    rebuild: { ...proposal.rebuild, defragmented, clusters, running: [], hadQuorum: quorum === 'yes' },
+    rebuild: { ...proposal.rebuild, named, defragmented, clusters, running: [], hadQuorum: quorum === 'yes' },
     earlier: successions,
+    hasStores: hasStores(call.invocation.loaded),
     databaseBytes,
     differing,
     facts: Object.fromEntries(screen.facts.map(([name, text]) => [name, render(text, Infinity).split('\n')])),

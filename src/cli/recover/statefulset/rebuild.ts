@@ -21,6 +21,7 @@ import { openRun, perform } from './run.ts';
 
 /** A chart may delay the first readiness probe by a minute. */
 const READY_TIMEOUT_MS = 120_000;
+const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/kubernetes.md explains how to set backups up';
 
 export async function rebuild(
   session: Session,
@@ -29,11 +30,11 @@ export async function rebuild(
   proposal: PodRebuild,
 ): Promise<CommandResult> {
   const { set, helpers, kubectl, initialCluster, invocation } = session;
-  const { decision, facts, cluster, databaseBytes } = proposal;
+  const { decision, facts, cluster, databaseBytes, hasStores } = proposal;
   const mounted = pods.filter((each) => each !== pod && !needsNewClaim(each));
   await Promise.all(mounted.map(async (each) => helpers.run(await helperOf(session, each), 'checkSpace', databaseBytes)));
   const run = await openRun(session, pods);
-  const steps = rebuildSteps(run, { builder: pod.name, rebuild: { ...proposal.rebuild, lost: [] } });
+  const steps = rebuildSteps(run, { builder: pod.name, hasStores, rebuild: { ...proposal.rebuild, lost: [] } });
   const earlier = isUnfinished(session.journal) ? session.journal : undefined;
   const isIntact = pods.filter(usableDiskOf).length * 2 > pods.length;
   const start = kubectl.line('scale', `statefulset/${set.name}`, `--replicas=${pods.length}`);
@@ -77,6 +78,7 @@ export async function rebuild(
     state: 'running',
     done: [],
     cluster,
+    hasStores,
     initialCluster,
     replicas: earlier?.replicas ?? set.replicas,
     builder: pod.name,
@@ -150,7 +152,8 @@ async function finish(
   steps: readonly PodStep[],
 ): Promise<CommandResult> {
   const { kubectl, members } = session;
-  const outcome = await perform(session, journal, steps);
+  const done = await perform(session, journal, steps);
+  const outcome = { ...done, warnings: [...done.warnings, ...(journal.hasStores ? [] : [NO_BACKUP])] };
   run.progress({ step: 'ready', message: 'waiting until the pods are ready' });
   let ready = 0;
   const isReady = async (): Promise<boolean> =>
@@ -177,7 +180,7 @@ async function finish(
       later: retainedSteps(session, journal.retained),
       kept,
       cleanUp: [],
-      isPartial: journal.owesStores === true || !isComplete,
+      isPartial: journal.owesStores === true || !journal.hasStores || !isComplete,
       json: { clusterId, revision, oldData: kept, endpoint: null, kubernetes: null },
     },
   );

@@ -77,7 +77,7 @@ export async function perform(
       ERRORS[code].exit === ERRORS.refused.exit ? 'surprise' : code,
       `${message}; ${state}, and the recovery is unfinished`,
       {
-        hint: [hint, ways].filter(Boolean).join('. '),
+        hint: [code === 'interrupted' ? undefined : hint, ways].filter(Boolean).join('. '),
         cause: asError(error).cause,
       },
     );

@@ -50,6 +50,7 @@ export async function undo(session: Session): Promise<CommandResult> {
       ['lost', written && writtenText({ revisions: BigInt(written.revisions), keys: written.keys })],
     ],
     warnings: [
+      ...(journal.rebuild.hadQuorum ? [] : ['the old cluster had no quorum, so ETCD WILL BE DOWN as it was before the recovery']),
       ...run.warnings,
       ...(isStopping ? cleaned : []).map(({ name, claim }) => `the old data on ${claim} is gone, so ${name} stays down`),
     ],
