@@ -85,10 +85,18 @@ export function conditionOf(object: JsonObject | undefined, type: string, field 
   );
 }
 
+export function isRunning({ container }: Pick<PodState, 'container'>): boolean {
+  return partOf(container, 'state', 'running') !== undefined;
+}
+
+export function isReady(state: Pick<PodState, 'container'>): boolean {
+  return isRunning(state) && partOf(state.container, 'ready') === true;
+}
+
 /** Returns what `kubectl get pods` would show, such as `CrashLoopBackOff`. */
 export function statusOf({ pod, container }: Pick<PodState, 'pod' | 'container'>): string {
   if (pod === undefined) return 'no pod';
-  if (partOf(container, 'state', 'running') !== undefined) return partOf(container, 'ready') === true ? 'running' : 'running, not ready';
+  if (isRunning({ container })) return isReady({ container }) ? 'running' : 'running, not ready';
   return textOf(partOf(container, 'state', 'waiting', 'reason') ?? partOf(container, 'state', 'terminated', 'reason')) || 'Pending';
 }
 
@@ -96,7 +104,7 @@ export function statusOf({ pod, container }: Pick<PodState, 'pod' | 'container'>
 export async function diagnosePod(kubectl: Kubectl, state: PodState, signal: AbortSignal): Promise<GatheredFacts['diagnosis']> {
   const { pod, container, member } = state;
   const { name } = member.pod;
-  if (pod === undefined || partOf(container, 'state', 'running') !== undefined) return { fault: undefined };
+  if (pod === undefined || isRunning(state)) return { fault: undefined };
   if (['state', 'lastState'].some((field) => partOf(container, field, 'terminated', 'reason') === 'OOMKilled'))
     return { fault: { message: 'its etcd is killed for memory', fix: 'raise the memory limit of the container' } };
   const status = statusOf(state);

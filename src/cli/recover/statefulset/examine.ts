@@ -6,7 +6,7 @@ import { findTwoHistories, newestFirst, usableDiskOf } from '../../../recover/de
 import { Refusal } from '../../../recover/decide/refusal.ts';
 import type { OldMember } from '../../../recover/decide/types.ts';
 import { type Helper, MountError } from '../../../recover/statefulset/helpers.ts';
-import { diagnosePod, readPodStates, statusOf } from '../../../recover/statefulset/pod-state.ts';
+import { diagnosePod, isReady, isRunning, readPodStates } from '../../../recover/statefulset/pod-state.ts';
 import type { ExaminedPod } from '../../../recover/statefulset/steps.ts';
 import { refused, usageError } from '../../../restore/errors.ts';
 import { namedSourceOf } from '../call.ts';
@@ -70,7 +70,7 @@ export async function decideAcross(session: Session, pods: readonly Examined[]):
     const decision = await decideOn(session, pod, candidates, false).catch((error: unknown) => {
       if (!(error instanceof Refusal) || error.rule !== 'newer-elsewhere') throw error;
       const hint = 'to use older data anyway, name it: a backup ID, --at, or --from-data-dir with a PVC';
-      if (rest.length === 0) throw new Refusal(error.rule, error.message.replace('this host', pod.claim), hint);
+      if (rest.length === 0) throw new Refusal(error.rule, `on ${pod.claim}: ${error.message}`, hint);
     });
     if (decision === undefined) {
       // Only a full read shows a damaged page.
@@ -106,8 +106,8 @@ export async function decideOn(session: Session, pod: Examined, pods: readonly E
       const { name, volume } = other;
       return other === pod || disk === undefined || volume.kind !== 'data' ? [] : [{ name, disk, fingerprints: volume.fingerprints }];
     }),
-    stopped: known.flatMap((each) => (statusOf(each).startsWith('running') ? [] : [each.name])),
-    ready: known.flatMap((each) => (statusOf(each) === 'running' ? [each.name] : [])),
+    stopped: known.flatMap((each) => (isRunning(each) ? [] : [each.name])),
+    ready: known.flatMap((each) => (isReady(each) ? [each.name] : [])),
     diagnosis: await diagnosePod(kubectl, pod, signal),
     width: invocation.output.errWidth,
     isConfirmed,
