@@ -3,12 +3,13 @@ import { beforeAll, test } from 'vitest';
 import { type Breakage, breakAndFollow } from '../support/advice/on-nodes.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { useCluster } from '../support/nodes/shared.ts';
+import { HOME } from '../support/nodes/shell.ts';
 
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';
 const PID = `$(grep -lsax etcd /proc/[0-9]*/comm | cut -d/ -f3)`;
 const KILL = `pid=${PID}; kill -KILL $pid; while [ -e /proc/$pid ]; do sleep 0.1; done`;
 const untilLogged = (text: string): string => `until grep -qsr '${text}' /var/log/pods/kube-system_etcd-*; do sleep 0.5; done; sleep 1`;
-const edit = (expression: string): string => `sed -E '${expression}' ${MANIFEST} >/root/new.yaml; mv /root/new.yaml ${MANIFEST}`;
+const edit = (expression: string): string => `sed -E '${expression}' ${MANIFEST} >${HOME}/new.yaml; mv ${HOME}/new.yaml ${MANIFEST}`;
 const UNTIL_EXITED = `while [ -n "${PID}" ]; do sleep 0.2; done`;
 
 let cluster: Cluster;
@@ -21,8 +22,8 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'has lost its manifest',
     code: 'manifest-missing',
     says: /etcd.yaml is missing/,
-    make: `mv ${MANIFEST} /root/; ${UNTIL_EXITED}`,
-    manual: [/put .*etcd.yaml back/, `mv /root/etcd.yaml ${MANIFEST}`],
+    make: `mv ${MANIFEST} ${HOME}/; ${UNTIL_EXITED}`,
+    manual: [/put .*etcd.yaml back/, `mv ${HOME}/etcd.yaml ${MANIFEST}`],
     isGone: true,
   },
   {

@@ -10,6 +10,7 @@ import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts'
 import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { HOME } from '../support/nodes/shell.ts';
 
 const DATA = '/var/lib/etcd/default';
 const SETTINGS = '/etc/default/etcd';
@@ -125,8 +126,8 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'lacks its private key',
     code: 'tls-file-unusable',
     says: /member.key, which does not exist/,
-    make: restartAfter(`mv ${ETCD_PKI}/member.key /root/`),
-    manual: [/put the file back/, `mv /root/member.key ${ETCD_PKI}/`],
+    make: restartAfter(`mv ${ETCD_PKI}/member.key ${HOME}/`),
+    manual: [/put the file back/, `mv ${HOME}/member.key ${ETCD_PKI}/`],
   },
   {
     name: 'has a peer certificate from another CA',

@@ -10,6 +10,7 @@ import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 import { until } from '../support/processes.ts';
+import { HOME } from '../support/nodes/shell.ts';
 
 const BIN = `${SHARED}/kube-bin`;
 const SSL = '/etc/kubernetes/ssl';
@@ -53,7 +54,7 @@ async function prepareApiServer(host: SystemdHost): Promise<string> {
     clusters: [{ name: 'own', cluster: { server: `https://${host.address}:6443`, 'certificate-authority': `${SSL}/ca.pem` } }],
     users: [{ name: 'admin', user: { 'client-certificate': `${SSL}/cert.pem`, 'client-key': `${SSL}/key.pem` } }],
   };
-  await host.write('/root/.kube/config', JSON.stringify(kubeconfig));
+  await host.write(`${HOME}/.kube/config`, JSON.stringify(kubeconfig));
   return [
     `--advertise-address=${host.address} --service-cluster-ip-range=10.96.0.0/16`,
     `--etcd-servers=${[m1, m2].map((each) => victim.etcd.clientUrl(each)).join(',')}`,
@@ -76,7 +77,7 @@ describe('a control plane of units', { timeout: 900_000 }, () => {
     await m2.write('/usr/local/bin/start-api', `#!/bin/sh\nexec ${BIN}/kube-apiserver ${await prepareApiServer(m2)}\n`, '755');
     await addUnit(m2, 'kube-apiserver', 'ExecStart=/usr/local/bin/start-api');
     await addUnit(apart, 'kube-apiserver', `ExecStart=${BIN}/kube-apiserver ${await prepareApiServer(apart)}`);
-    await addUnit(m1, 'k8s-scheduler', `ExecStart=${BIN}/kube-scheduler --kubeconfig=/root/.kube/config`);
+    await addUnit(m1, 'k8s-scheduler', `ExecStart=${BIN}/kube-scheduler --kubeconfig=${HOME}/.kube/config`);
     await m1.sh('cp /bin/dash /usr/local/bin/kube-apiserver');
     await addUnit(
       m1,
