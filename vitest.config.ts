@@ -11,6 +11,8 @@ const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/termin
 const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */
 const REPORT = process.env['ETCD_WARDEN_REPORT'];
+/** `npm test` prints only failures and totals. The longer suites also show their progress and their slowest files. */
+const PROGRESS = process.env['ETCD_WARDEN_SUITE'] === 'quick' ? ['minimal'] : ['default', new DurationReporter()];
 const SEEDS = ['test/support/setup/seeds.ts'];
 const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
@@ -25,7 +27,7 @@ export default defineConfig({
   test: {
     maxWorkers: 2,
     sequence: { sequencer: TestSequencer },
-    reporters: ['default', new DurationReporter(), ...(REPORT === undefined ? [] : [['json', { outputFile: REPORT }] as const])],
+    reporters: [...PROGRESS, ...(REPORT === undefined ? [] : [['json', { outputFile: REPORT }] as const])],
     projects: [
       {
         test: {

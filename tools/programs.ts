@@ -20,7 +20,7 @@ export function isEveryVariantTested(): boolean {
 }
 
 /**
- * Selects among similar test cases that take seconds each. `npm test` runs the usual cases, and `npm run test:all` also
+ * Selects among similar test cases that take seconds each. CI runs the usual cases, and `npm run test:all` also
  * runs the others.
  */
 export function variants<const T>(usual: readonly T[], others: readonly T[]): readonly T[] {

@@ -22,7 +22,8 @@ const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROG
 
   unit    the locked packages and the pinned Node
   demo    the same, and one etcd; with --s3 VersityGW too
-  test    the same, and every binary that the tests run
+  core    the same as unit, and what \`npm test\` runs: etcd 3.6 and VersityGW
+  test    the same as unit, and every binary that the integration tests run
   nodes   the same as unit, and what a kubeadm cluster of test nodes runs
   stores  the same as unit, and MinIO, Garage and SeaweedFS, which the store tests run
   bench   packages, Node, and what the benchmarks run and compare with

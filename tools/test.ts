@@ -1,12 +1,14 @@
 /**
- * `npm test` runs all checks in sequence, continues after failures, and prints a summary. Arguments select checks and
+ * Runs the checks of a suite in sequence, continues after failures, and prints a summary. Arguments select checks and
  * their order (`npm test -- lint types`).
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join, relative } from 'node:path';
+import { parseArgs } from 'node:util';
 import { isEveryVariantTested } from './programs.ts';
+import { type Check, checksOf, LEFT_OUT, type Suite } from './tests/checks.ts';
 import { supportChanged } from './tests/support-changed.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -17,37 +19,6 @@ const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 const MAX_RETRIED_FILES = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORIES = /^test\/(integration|nodes)\//;
-/** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
-const SHORT_NODES_FILES = ['network', 'control-plane', 'cronjob', 'statefulset-restore', 'recover-kubeasz'].map(
-  (name) => `test/nodes/${name}.test.ts`,
-);
-
-interface Check {
-  name: string;
-  /** A script from an installed package. All scripts run with the same Node binary as this file. */
-  script: string;
-  args: string[];
-  vitest?: boolean;
-  /** Selects test files. The default is all. */
-  files?: string[];
-  /** The number of files that run concurrently. The default is in vitest.config.ts. */
-  workers?: number;
-  /**
-   * Retries files with a failed test once, in isolation. Many tests run leader elections in real clusters on two shared
-   * cores, so one in a few thousand hits a stalled host. A real failure fails again. Tests that pass on retry are
-   * listed at the end for investigation.
-   */
-  retry?: boolean;
-  /** Also retries a file that failed outside its tests, such as while its cluster started. */
-  retrySetup?: boolean;
-  /** The mode that `tools/setup.cjs` prepares in the background. Each integration test file waits for the binaries that it declares. */
-  needs?: string;
-}
-
-/** True under `npm run test:all`. */
-const ALL = isEveryVariantTested();
-/** `.ci/run` sets this. Test nodes need root, and `npm test` does not. */
-const WITH_NODES = process.env['ETCD_WARDEN_TEST_NODES'] === '1';
 
 interface Outcome {
   name: string;
@@ -66,53 +37,27 @@ interface Report {
   testResults: { name: string; status: string; assertionResults: { fullName: string; status: string }[] }[];
 }
 
-const CHECKS: Check[] = [
-  { name: 'lint', script: 'oxlint/bin/oxlint', args: ['--type-aware'] },
-  { name: 'format', script: 'oxfmt/bin/oxfmt', args: ['--check'] },
-  { name: 'unused', script: 'knip/bin/knip.js', args: [] },
-  { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
-  { name: 'unit', script: 'vitest/vitest.mjs', args: ['run', '--project', 'unit*'], vitest: true },
-  // Many tests wait for elections and schedules, so fewer workers would often leave the two cores idle.
-  {
-    name: 'integration',
-    script: 'vitest/vitest.mjs',
-    args: ['run', '--project', 'integration', ...(ALL || supportChanged(ROOT) ? [] : ['--exclude', 'test/integration/support/**'])],
-    vitest: true,
-    workers: 5,
-    retry: true,
-    needs: 'test',
-  },
-  ...(ALL ? [{ name: 'stores', script: 'vitest/vitest.mjs', args: ['run', '--project', 'stores'], vitest: true, needs: 'stores' }] : []),
-  ...(ALL || WITH_NODES
-    ? [
-        {
-          name: 'nodes',
-          script: 'vitest/vitest.mjs',
-          args: ['run', '--project', 'nodes', ...(ALL ? [] : ['--testNamePattern=^(?!.*Bitnami)'])],
-          files: ALL ? [] : SHORT_NODES_FILES,
-          vitest: true,
-          retry: true,
-          retrySetup: true,
-          needs: 'nodes',
-        },
-      ]
-    : []),
-];
-
-const wanted = process.argv.slice(2);
-const unknown = wanted.filter((name) => !CHECKS.some((check) => check.name === name));
+const { values, positionals: wanted } = parseArgs({ allowPositionals: true, options: { slow: { type: 'boolean', default: false } } });
+const suite = selectSuite();
+const checks = checksOf(suite, { hasSupportChanged: supportChanged(ROOT) });
+const unknown = wanted.filter((name) => !checks.some((check) => check.name === name));
 if (unknown.length > 0) {
-  console.error(`unknown check: ${unknown.join(', ')}; valid checks are ${CHECKS.map((check) => check.name).join(', ')}`);
+  console.error(`unknown check: ${unknown.join(', ')}; valid checks are ${checks.map((check) => check.name).join(', ')}`);
   process.exit(2);
 }
 
 rmSync(REPORTS, { recursive: true, force: true });
 mkdirSync(REPORTS, { recursive: true });
-const selected = wanted.length === 0 ? CHECKS : wanted.flatMap((name) => CHECKS.filter((check) => check.name === name));
+const selected = wanted.length === 0 ? checks : wanted.flatMap((name) => checks.filter((check) => check.name === name));
 void setUpBinaries(selected.flatMap(({ needs }) => needs ?? []));
 const outcomes: Outcome[] = [];
 for (const check of selected) outcomes.push(await runCheck(check));
 printSummary(outcomes);
+
+function selectSuite(): Suite {
+  if (isEveryVariantTested()) return 'all';
+  return values.slow ? 'slow' : 'quick';
+}
 
 async function runCheck(check: Check): Promise<Outcome> {
   console.log(`\n== ${check.name}`);
@@ -139,6 +84,7 @@ async function runOnce(check: Check, name: string, extraArgs: string[] = []): Pr
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
   const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], {
     ETCD_WARDEN_REPORT: reportOf(name),
+    ETCD_WARDEN_SUITE: suite,
   });
   const report = check.vitest === true ? readReport(name) : undefined;
   const passed = report?.numPassedTests ?? (code === 0 ? 1 : 0);
@@ -219,7 +165,8 @@ function printSummary(all: Outcome[]): void {
   const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
   const passed = all.reduce((sum, each) => sum + each.passed, 0);
   const failed = all.reduce((sum, each) => sum + each.failed, 0);
-  console.log(`\nAll checks took ${(seconds / 60).toFixed(1)} min.`);
+  if (LEFT_OUT[suite].length > 0) console.log(['\nNot run:', ...LEFT_OUT[suite]].join('\n  '));
+  console.log(`\nThe checks took ${(seconds / 60).toFixed(1)} min.`);
   // Scripts parse this line.
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;

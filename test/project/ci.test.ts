@@ -28,7 +28,7 @@ function start(script: string): ChildProcess {
 
 async function readCachePath(run: ChildProcess): Promise<string> {
   const [line] = (await once(run.stdout!, 'data')) as [Buffer];
-  return line.toString().trim();
+  return line.toString().split('\n')[0]!;
 }
 
 test.each([0, 1])('the tests get their own cache of binaries, which is removed when they exit with code %i', async (code) => {
@@ -40,6 +40,12 @@ test.each([0, 1])('the tests get their own cache of binaries, which is removed w
   expect(existsSync(cache)).toBe(false);
   // The existing Go build cache is still used.
   expect(readFileSync(join(root, 'seen'), 'utf8')).toBe(`${join(root, 'mine/go-build')}\n`);
+});
+
+test.each(['test', 'run test:slow'])('both suites run, and the run fails if only npm %s fails', async (failing) => {
+  const run = start(`echo "$*" >> "$SEEN"; [ "$*" != '${failing}' ]`);
+  expect(await once(run, 'exit')).toEqual([1, null]);
+  expect(readFileSync(join(root, 'seen'), 'utf8')).toBe('test\nrun test:slow\n');
 });
 
 test.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('%s stops all test processes and removes their cache', async (signal) => {

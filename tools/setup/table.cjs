@@ -194,11 +194,12 @@ const TESTED = [
 
 /**
  * `one-etcd` is whichever etcd is quickest to obtain. SeaweedFS takes twenty times as long to build as VersityGW, so
- * `npm test` skips it.
+ * only the store tests use it.
  */
 const MODES = {
   unit: [],
   demo: ['one-etcd'],
+  core: ['etcd-3.6', 'versitygw'],
   test: TESTED,
   nodes: ['ip', 'busybox', 'containerd', 'etcd-3.6', 'etcd-3.7', 'versitygw', 'age', 'helm', 'kube-apiserver', 'kubeadm', 'coredns'],
   stores: ['minio', 'garage', 'seaweedfs'],

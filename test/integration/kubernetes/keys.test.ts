@@ -15,7 +15,7 @@ import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-/** Each rotation starts an API server, so `npm test` covers only one provider. */
+/** Each rotation starts an API server, so `npm run test:slow` covers only one provider. */
 const PROVIDERS = variants(['aescbc'], ['aesgcm', 'secretbox']);
 
 const SECRET = Buffer.from('content of a secret').toString('base64');

@@ -1,6 +1,6 @@
 // @programs etcd etcd-3.6
 /**
- * Tests special cases of the surviving disk. `npm test` runs only the basic case in survivor.test.ts, on the oldest and
+ * Tests special cases of the surviving disk. `test:slow` runs only the basic case in survivor.test.ts, on the oldest and
  * the newest etcd.
  */
 import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';

@@ -1,0 +1,32 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { declaredPrograms } from '../../tools/programs.ts';
+import { MODES } from '../../tools/setup/table.cjs';
+import { checksOf, CORE_FILES, SHORT_NODES_FILES } from '../../tools/tests/checks.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+
+function listFiles(args: readonly string[]): string[] {
+  const argv = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...args];
+  return execFileSync(process.execPath, argv, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
+}
+
+test('npm test and test:slow together run each integration test file once', { timeout: 120_000 }, () => {
+  const checks = (['quick', 'slow'] as const).flatMap((suite) => checksOf(suite, { hasSupportChanged: true }));
+  const integration = checks.filter(({ args }) => args.includes('integration'));
+  const selected = integration.flatMap(({ args, files = [] }) => listFiles([...args.slice(1), ...files]));
+  expect(selected.length).toBeGreaterThan(CORE_FILES.length);
+  expect(selected.toSorted()).toEqual(listFiles(['--project', 'integration']).toSorted());
+});
+
+test('npm test builds only one etcd and one S3 server', () => {
+  const declared = CORE_FILES.flatMap((path) => declaredPrograms(readFileSync(join(ROOT, path), 'utf8')));
+  expect(new Set(declared)).toEqual(new Set(MODES.core));
+  expect(MODES.core).toEqual(['etcd-3.6', 'versitygw']);
+});
+
+test('each node test of test:slow exists', () => {
+  expect(SHORT_NODES_FILES.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+});

@@ -1,0 +1,101 @@
+/** Lists the checks, and the command that runs each. `.ci/run` runs the quick suite and then the slow one. */
+
+/** `quick` is `npm test`, `slow` is `npm run test:slow`, and `all` is `npm run test:all`. */
+export type Suite = 'quick' | 'slow' | 'all';
+
+export interface Check {
+  name: string;
+  /** A script from an installed package. All scripts run with the same Node binary as the runner. */
+  script: string;
+  args: string[];
+  vitest?: boolean;
+  /** Selects test files. The default is all. */
+  files?: string[];
+  /** The number of files that run concurrently. The default is in vitest.config.ts. */
+  workers?: number;
+  /**
+   * Retries files with a failed test once, in isolation. Many tests run leader elections in real clusters on two shared
+   * cores, so one in a few thousand hits a stalled host. A real failure fails again. Tests that pass on retry are
+   * listed at the end for investigation.
+   */
+  retry?: boolean;
+  /** Also retries a file that failed outside its tests, such as while its cluster started. */
+  retrySetup?: boolean;
+  /** The mode that `tools/setup.cjs` prepares in the background. Each integration test file waits for the binaries that it declares. */
+  needs?: string;
+}
+
+/** These integration tests prove the everyday job. They may run only the binaries of the setup mode `core`. */
+export const CORE_FILES = [
+  'backup/several-stores',
+  'changes/each-store',
+  'changes/restore',
+  'cli/backup',
+  'cli/maintenance',
+  'daemon/daemon',
+  'daemon/drill',
+  'doctor/backups',
+  'http/daemon',
+  'http/healthcheck',
+  'restore/elsewhere',
+  'restore/plan',
+  'store/local-conformance',
+  'store/s3-conformance',
+].map((name) => `test/integration/${name}.test.ts`);
+
+/** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
+export const SHORT_NODES_FILES = ['network', 'control-plane', 'cronjob', 'statefulset-restore', 'recover-kubeasz'].map(
+  (name) => `test/nodes/${name}.test.ts`,
+);
+
+/** The summary of a suite names what it has left out. */
+export const LEFT_OUT: Record<Suite, string[]> = {
+  quick: [
+    'npm run test:slow   faults, other etcd versions, Azure, packages, the chart, alerts, and real nodes (as root)',
+    'npm run test:all    everything, with every etcd version, more S3 servers, and all tests on real nodes',
+  ],
+  slow: [
+    'npm test            static checks, unit tests, and the everyday job',
+    'npm run test:all    everything, with every etcd version, more S3 servers, and all tests on real nodes',
+  ],
+  all: [],
+};
+
+/** Many tests wait for elections and schedules, so fewer workers would often leave the two cores idle. */
+const INTEGRATION_WORKERS = 5;
+
+const QUICK_CHECKS: Check[] = [
+  { name: 'lint', script: 'oxlint/bin/oxlint', args: ['--type-aware'] },
+  { name: 'format', script: 'oxfmt/bin/oxfmt', args: ['--check'] },
+  { name: 'unused', script: 'knip/bin/knip.js', args: [] },
+  { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
+  { name: 'unit', ...vitest('unit*') },
+  { name: 'core', ...vitest('integration'), files: CORE_FILES, workers: INTEGRATION_WORKERS, retry: true, needs: 'core' },
+];
+
+export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChanged: boolean }): Check[] {
+  switch (suite) {
+    case 'quick':
+      return QUICK_CHECKS;
+    case 'slow':
+      return [
+        integrationWithout(hasSupportChanged ? CORE_FILES : [...CORE_FILES, 'test/integration/support/**']),
+        { ...nodes('--testNamePattern=^(?!.*Bitnami)'), files: SHORT_NODES_FILES },
+      ];
+    case 'all':
+      return [...QUICK_CHECKS, integrationWithout(CORE_FILES), { name: 'stores', ...vitest('stores'), needs: 'stores' }, nodes()];
+  }
+}
+
+function integrationWithout(patterns: readonly string[]): Check {
+  const flags = patterns.map((pattern) => `--exclude=${pattern}`);
+  return { name: 'integration', ...vitest('integration', ...flags), workers: INTEGRATION_WORKERS, retry: true, needs: 'test' };
+}
+
+function nodes(...flags: string[]): Check {
+  return { name: 'nodes', ...vitest('nodes', ...flags), retry: true, retrySetup: true, needs: 'nodes' };
+}
+
+function vitest(project: string, ...flags: string[]): Pick<Check, 'script' | 'args' | 'vitest'> {
+  return { script: 'vitest/vitest.mjs', args: ['run', '--project', project, ...flags], vitest: true };
+}
