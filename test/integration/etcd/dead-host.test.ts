@@ -1,17 +1,15 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { findNewestData } from '../../../src/restore/candidates/find-newest.ts';
+import { type DeadHost, dropPackets } from '../../support/etcd/dead-host.ts';
 import { type FakeMember, startFakeMember } from '../../support/etcd/fake-member.ts';
 import { freePorts } from '../../support/network/ports.ts';
-import { pauseProcess, type Running, startProcess, until } from '../../support/processes.ts';
 
 let port: number;
-let listener: Running;
-let queued: Socket[];
+let deadHost: DeadHost;
 let survivor: FakeMember;
 let access: ClusterAccess;
 /** The starts and ends of connection attempts to the dead host. */
@@ -27,21 +25,12 @@ function onSocket(message: unknown): void {
   });
 }
 
-// Linux drops the packets for a port whose queue of connections is full, so that the port looks like a host that is powered off.
 beforeAll(async () => {
   [port] = (await freePorts(1)) as [number];
-  const script = `require('net').createServer().listen({ host: '127.0.0.1', port: ${port}, backlog: 1 }, () => console.log('listening'))`;
-  listener = startProcess(process.execPath, ['-e', script]);
-  await until(() => listener.output().includes('listening'), 'the listener did not start');
-  pauseProcess(listener.pid);
-  queued = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')];
-  await Promise.all(queued.map((socket) => once(socket, 'connect')));
+  deadHost = await dropPackets([port]);
 });
 
-afterAll(() => {
-  for (const socket of queued) socket.destroy();
-  listener.kill('SIGKILL');
-});
+afterAll(() => deadHost.powerOn());
 
 beforeEach(async () => {
   survivor = await startFakeMember({ status: { leader: 0n } });
