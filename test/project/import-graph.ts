@@ -22,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['archive'],
   ['store'],
   ['kubernetes'],
-  ['format', 'mvcc'],
+  ['format', 'mvcc', 'loss'],
   ['boltdb'],
 ];
 // Every directory that is not pure may import these. They import neither each other nor any other directory.
@@ -38,7 +38,7 @@ const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
 };
 // Pure directories take and return bytes or plain objects, and use no clock, disk or network. A nested one imports
 // nothing from its parent directory either.
-const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'maintenance/planner', 'recover/decide'];
+const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'loss', 'retention', 'maintenance/planner', 'recover/decide'];
 const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util', 'hash-wasm', 'yaml', '@noble/ciphers/salsa.js']);
 // Pure directories may import these outside files, which contain only tables, types and pure functions.
 const PLAIN_FILES = new Set([
@@ -54,6 +54,8 @@ const PLAIN_FILES = new Set([
   'util/quote.ts',
   'step.ts',
   'format/claim.ts',
+  'loss/account.ts',
+  'loss/types.ts',
   'format/succession.ts',
   'restore/candidates/rank.ts',
   'restore/candidates/types.ts',
