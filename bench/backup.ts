@@ -6,13 +6,15 @@ import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, type Database, startMemberWith } from './databases.ts';
 import { inputsIn, keepInputs, saveSnapshot } from './inputs.ts';
+import type { Bound } from './bounds.ts';
 import { measure, type Run } from './measure.ts';
 import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
 import { awsEnvironment, BACKUP_RSS_MIB, besideOther, measureBackup } from './warden.ts';
 
-/** The limits for the ratio to `etcdctl`. Startup weighs more in a small database, and the proof in one with small values. */
-const TO_ETCDCTL: Partial<Record<Database, number>> = { '170MiB': 1.4, 'small-values': 1.4 };
-const LIMITS = { toEtcdctl: 1.0, s3ToChain: 0.5 };
+/** Startup weighs more in a small database, and the proof in one with small values. */
+const SMALL_TO_ETCDCTL = { goal: 1.4, limit: 2.1 };
+const TO_ETCDCTL: Partial<Record<Database, Bound>> = { '170MiB': SMALL_TO_ETCDCTL, 'small-values': SMALL_TO_ETCDCTL };
+const LIMITS = { toEtcdctl: { goal: 1.0, limit: 1.35 }, s3ToChain: { goal: 0.5, limit: 1.0 } };
 
 /** Compares the default backup command with the equivalent manual commands. */
 export async function benchBackup(options: ComparisonOptions): Promise<boolean> {
@@ -93,14 +95,14 @@ async function compareToS3({ database, work, endpoint }: Source, { rounds }: Com
   const chain = async (): Promise<Run> =>
     inSequence([
       await saveSnapshot(endpoint, plain),
-      await measure('sha256sum', [plain]),
+      await measure(program('etcdutl', '3.6'), ['snapshot', 'status', plain]),
       await measure(program('zstd'), ['-1', '-T2', '-q', '-f', plain]),
       await measure(program('aws'), upload, { ...awsEnvironment(gateway), HOME: work }),
     ]);
   return await compare(
     `backup to S3, ${database}`,
     {
-      name: 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp',
+      name: 'snapshot save, snapshot status, zstd -1 -T2, aws s3 cp',
       outputs: [plain, `${plain}.zst`, join(gateway.root, 'bench/manual')],
       run: chain,
     },

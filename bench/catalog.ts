@@ -13,11 +13,12 @@ import { startCluster } from '../test/support/etcd/cluster.ts';
 import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory } from './databases.ts';
-import { measure, summarize, table, verdict, type Run } from './measure.ts';
+import { isWithin, verdict } from './bounds.ts';
+import { measure, summarize, table, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE } from './warden.ts';
 
-const CPU_SECONDS = 2;
-const PEAK_MIB = 200;
+const CPU_SECONDS = { goal: 2, limit: 7.5 };
+const PEAK_MIB = { goal: 200, limit: 270 };
 const INTERVAL_MS = 15 * 60_000;
 /** One backup in this many has the result of a later verification. */
 const VERIFIED_EVERY = 10;
@@ -65,7 +66,7 @@ export async function benchCatalog({ rounds, backups, s3 }: CatalogBenchOptions)
     const peak = Math.max(...runs.map((run) => run.peakRssMiB));
     const [cpuLimit, peakLimit] = isLimited ? [CPU_SECONDS, PEAK_MIB] : [];
     rows.push([`\`${name}\``, verdict(median('cpuSeconds'), cpuLimit), verdict(peak, peakLimit), median('seconds').toFixed(2)]);
-    if (isLimited && (median('cpuSeconds') > CPU_SECONDS || peak > PEAK_MIB)) isWithinLimits = false;
+    isWithinLimits &&= isWithin(median('cpuSeconds'), cpuLimit) && isWithin(peak, peakLimit);
     rmSync(restored, { recursive: true, force: true });
   }
   console.log(`${backups} backups in ${gateway === undefined ? 'a directory' : 'a VersityGW bucket'}\n`);

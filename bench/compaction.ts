@@ -5,7 +5,8 @@ import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { untilCompacted } from './fragmentation.ts';
 import { untilHostIdle } from './host-load.ts';
-import { measure, summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { measure, summarize, table } from './measure.ts';
 import { measureImpact, grantProbeLease, type ClientImpact } from './probes.ts';
 import { EXECUTABLE } from './warden.ts';
 

@@ -4,10 +4,11 @@ import { startS3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { encode } from '../test/support/etcd/protobuf.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
-import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { measure, MIB, syncDisks, summarize, table, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE, measureBackup } from './warden.ts';
 
-/** The limits that the README promises: bytes downloaded, and the time from process start to output. */
+/** The limits: bytes downloaded, and the time from process start to output. */
 const FETCHED_MIB = 24;
 const KEY_SECONDS = 1;
 const OBJECT_SECONDS = 1.2;

@@ -4,7 +4,8 @@ import { until } from '../test/support/processes.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
-import { listChildren, processUsage, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { listChildren, processUsage, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const LIMITS = { rssMiB: 100, cpuPercent: 0.2 };

@@ -37,7 +37,7 @@ const USAGE = `npm run bench -- NAME
     [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\` and \`prepare\`
     [--rounds 5]
     [--s3]                             back up to a bucket, or restore from one, against the manual commands
-    [--other PATH]                     also measure this executable, such as one of an earlier commit
+    [--other PATH]                     also measure this executable, such as one of an earlier commit, and fail if it is clearly faster
     [--keep]                           keep a backup and a snapshot of each database for later runs, and reuse kept ones
 
   prepare                            only create the databases and build the executable
@@ -67,7 +67,7 @@ const USAGE = `npm run bench -- NAME
     [--only building|recording]        only one of the two parts
 
 The databases are created once and kept in the cache directory. With --skip-build, a benchmark uses the executable of
-the last run. A benchmark exits with code 1 if it misses a limit.`;
+the last run. A benchmark exits with code 1 on a regression. It only reports a missed goal.`;
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

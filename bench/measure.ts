@@ -103,10 +103,4 @@ export function table(header: readonly string[], rows: readonly (readonly string
   return [line(header), line(widths.map((width) => '-'.repeat(width))), ...rows.map(line)].join('\n');
 }
 
-/** Formats a value with its limit and whether the limit was met. */
-export function verdict(value: number, limit: number | undefined, unit = ''): string {
-  if (limit === undefined) return `${value.toFixed(2)}${unit}`;
-  return `${value.toFixed(2)}${unit} ${value <= limit ? '<=' : '> OVER'} ${limit}${unit}`;
-}
-
 export { MIB };

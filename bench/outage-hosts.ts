@@ -8,7 +8,8 @@ import { writeCertificates } from '../test/support/network/certificates.ts';
 import { run, startProcess, until } from '../test/support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
-import { measure, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { measure, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const HOSTS = ['192.0.2.1', '192.0.2.2', '192.0.2.3'];

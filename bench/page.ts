@@ -12,7 +12,8 @@ import { until } from '../test/support/processes.ts';
 import { startDaemon, type Daemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
-import { processUsage, summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { processUsage, summarize, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const LIMITS = { ms: 50, kib: 60 };

@@ -16,7 +16,8 @@ import { startCluster } from '../test/support/etcd/cluster.ts';
 import { freePorts } from '../test/support/network/ports.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory } from './databases.ts';
-import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { measure, MIB, syncDisks, summarize, table, type Run } from './measure.ts';
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
 /** The tool used for comparison replays changes through a server at 2 630 revisions per second. */
@@ -89,7 +90,7 @@ export async function benchPointInTime({ rounds }: { readonly rounds: number }):
       name,
       ...[median, min, max].map((value) => value.toFixed(2)),
       summarize(runs[i]!.map(({ cpuSeconds }) => cpuSeconds)).median.toFixed(1),
-      `${Math.round(perSecond)}${name === BUILD_ONLY ? ` ${isFastEnough ? '>=' : '< UNDER'} ${LIMITS.perSecond}` : ''}`,
+      `${Math.round(perSecond)}${name === BUILD_ONLY ? ` ${isFastEnough ? '>=' : 'REGRESSION, <'} ${LIMITS.perSecond}` : ''}`,
       verdict(rss, LIMITS.rssMiB),
     ];
   });

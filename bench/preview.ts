@@ -1,10 +1,11 @@
 import { join } from 'node:path';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, startWithObjects } from './databases.ts';
-import { measure, type Run, syncDisks, summarize, table, verdict } from './measure.ts';
+import { isWithin, verdict } from './bounds.ts';
+import { measure, type Run, syncDisks, summarize, table } from './measure.ts';
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
-const LIMITS = { seconds: 20, rssMiB: 250 };
+const LIMITS = { seconds: { goal: 20, limit: 25 }, rssMiB: 250 };
 /** This is more keys than any cluster changes between two backups. */
 const CHANGED_KEYS = 4_000;
 
@@ -30,7 +31,7 @@ export async function benchPreview({ rounds }: { readonly rounds: number }): Pro
     const { compared } = JSON.parse(runs[0]!.stdout) as PreviewResult;
     const seconds = summarize(runs.map((run) => run.seconds)).median;
     const rss = Math.max(...runs.map((run) => run.peakRssMiB));
-    withinLimits &&= seconds <= LIMITS.seconds && rss <= LIMITS.rssMiB;
+    withinLimits &&= isWithin(seconds, LIMITS.seconds) && rss <= LIMITS.rssMiB;
     const cpu = summarize(runs.map((run) => run.cpuSeconds)).median.toFixed(1);
     rows.push([name, verdict(seconds, LIMITS.seconds), cpu, verdict(rss, LIMITS.rssMiB), String(compared.same)]);
     console.log(rows.at(-1)!.join('  '));

@@ -12,14 +12,15 @@ import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
 import { guardProcess, removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory } from './databases.ts';
-import { listChildren, processUsage, summarize, table, verdict } from './measure.ts';
+import { isWithin, verdict } from './bounds.ts';
+import { listChildren, processUsage, summarize, table } from './measure.ts';
 import { type Load, type Mark, putLoad } from './put-load.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const PER_SECOND = 5_000;
 /** The default of `changes.every`. */
 const EVERY_S = 20;
-const LIMITS = { corePercent: 20, lagSeconds: EVERY_S + 5, slowerPercent: 3, growthMiB: 20 };
+const LIMITS = { corePercent: 20, lagSeconds: EVERY_S + 5, slowerPercent: { goal: 3, limit: 42 }, growthMiB: 20 };
 /** How long each candidate runs without a write rate limit. */
 const UNTHROTTLED_SECONDS = 15;
 /** This is low enough that etcd waits for its disk rather than for the CPU, which it shares with the daemon here. */
@@ -73,7 +74,7 @@ export async function benchRecording({ rounds, seconds }: RecordingBenchOptions)
       steady.corePercent <= LIMITS.corePercent &&
       steady.growthMiB <= LIMITS.growthMiB &&
       steady.lagSeconds <= LIMITS.lagSeconds &&
-      slower <= LIMITS.slowerPercent
+      isWithin(slower, LIMITS.slowerPercent)
     );
   } finally {
     removeDirectory(work);

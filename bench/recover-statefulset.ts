@@ -5,7 +5,8 @@
 import type { Cluster } from '../test/support/nodes/cluster.ts';
 import { EtcdPods, MEMBERS } from '../test/support/nodes/etcd-pods.ts';
 import { until } from '../test/support/processes.ts';
-import { summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { summarize, table } from './measure.ts';
 
 const LIMIT_SECONDS = 90;
 const DATABASE_MB = 200;

@@ -12,7 +12,8 @@ import { recover, untilWaiting } from '../test/support/nodes/recovery.ts';
 import { keptNetwork, WORKSTATION_S3 } from '../test/support/nodes/shared.ts';
 import { until } from '../test/support/processes.ts';
 import { program } from '../tools/programs.ts';
-import { summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { summarize, table } from './measure.ts';
 import { benchRecoverStatefulSet } from './recover-statefulset.ts';
 
 const LIMITS = { readySeconds: 60, votersSeconds: 180 };

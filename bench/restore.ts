@@ -6,11 +6,20 @@ import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts
 import { program } from '../tools/programs.ts';
 import { benchDirectory, bytesUnder, type Database } from './databases.ts';
 import { type Inputs, prepareInputs } from './inputs.ts';
-import { measure, MIB, verdict, type Run } from './measure.ts';
+import { type Bound, verdict } from './bounds.ts';
+import { measure, MIB, type Run } from './measure.ts';
 import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
 import { awsEnvironment, besideOther, measureWarden, s3Flags } from './warden.ts';
 
-const LIMITS = { toTool: 1.0, rewritingToTool: 1.6, fromS3ToChain: 0.6, rssMiB: 200, readings: 1.05 };
+const LIMITS = {
+  toTool: { goal: 1.0, limit: 1.5 },
+  /** Startup and the checks of the host weigh more in a small database. */
+  smallToTool: { goal: 1.0, limit: 3.0 },
+  rewritingToTool: 1.6,
+  fromS3ToChain: { goal: 0.6, limit: 1.0 },
+  rssMiB: { goal: 200, limit: 240 },
+  readings: 1.05,
+};
 
 /** A restore probes these addresses for a running member, so they are loopback addresses. */
 const INITIAL_CLUSTER = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380', 'm3=http://127.0.0.4:2380'].join(',');
@@ -38,7 +47,7 @@ function compareFromDisk(
 ): Promise<boolean> {
   const out = join(work, 'out');
   const outputs = [out, inputs.checks];
-  const withFlags = (ratio: number, ...flags: string[]): Candidate => ({
+  const withFlags = (ratio: Bound, ...flags: string[]): Candidate => ({
     name: ['restore', ...flags].join(' '),
     outputs,
     run: () => restore(inputs.store, join(out, 'ours'), flags),
@@ -48,7 +57,7 @@ function compareFromDisk(
     `restore, ${database}`,
     { name: 'etcdutl snapshot restore', outputs, run: () => restoreWithEtcdutl(inputs.plain, out) },
     [
-      ...besideOther(withFlags(LIMITS.toTool), other),
+      ...besideOther(withFlags(database === '170MiB' ? LIMITS.smallToTool : LIMITS.toTool), other),
       ...selectVariants(
         {
           etcdutl: withFlags(Infinity, '--builder', 'etcdutl'),

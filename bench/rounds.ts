@@ -1,7 +1,8 @@
 /** Runs the compared commands in turns, so that background load slows all of them, and prints their ratios. */
 import { removeDirectory } from '../test/support/watchdog.ts';
 import type { Database } from './databases.ts';
-import { summarize, syncDisks, table, verdict, type Run } from './measure.ts';
+import { type Bound, isWithin, LIMIT_TO_OTHER_EXECUTABLE, verdict } from './bounds.ts';
+import { summarize, syncDisks, table, type Run } from './measure.ts';
 
 export interface ComparisonOptions {
   readonly rounds: number;
@@ -22,7 +23,9 @@ export interface Candidate {
   /** These paths are removed before each run. */
   readonly outputs?: readonly string[];
   /** `ratio` compares the median with that of the baseline. */
-  readonly limits?: { readonly ratio?: number; readonly rssMiB?: number };
+  readonly limits?: { readonly ratio?: Bound; readonly rssMiB?: Bound };
+  /** Names the candidate that runs the same command with another executable. */
+  readonly reference?: string;
 }
 
 /** @returns whether all limits were met */
@@ -36,18 +39,29 @@ export async function compare(title: string, baseline: Candidate, others: readon
       console.log(`${title}, round ${round} of ${rounds}  ${name}: ${runs.at(-1)!.seconds.toFixed(2)} s`);
     }
   }
-  const baselineSeconds = summarize(results[0]!.runs.map(({ seconds }) => seconds)).median;
+  const baselineSeconds = medianSecondsOf(results[0]!.runs);
   let withinLimits = true;
   const rows = results.map(({ name, limits, runs }) => {
     const { median, min, max } = summarize(runs.map(({ seconds }) => seconds));
     const cpu = summarize(runs.map(({ cpuSeconds }) => cpuSeconds)).median;
     const rss = Math.max(...runs.map(({ peakRssMiB }) => peakRssMiB));
     const ratio = median / baselineSeconds;
-    withinLimits &&= ratio <= (limits?.ratio ?? Infinity) && rss <= (limits?.rssMiB ?? Infinity);
+    withinLimits &&= isWithin(ratio, limits?.ratio) && isWithin(rss, limits?.rssMiB);
     return [name, ...[median, min, max, cpu].map((value) => value.toFixed(2)), verdict(ratio, limits?.ratio), verdict(rss, limits?.rssMiB)];
   });
   console.log(`\n${table([title, 'median s', 'min s', 'max s', 'CPU s', 'ratio of medians', 'peak RSS MiB'], rows)}\n`);
+  for (const { name, reference, runs } of results) {
+    const other = results.find((result) => result.name === reference);
+    if (other === undefined) continue;
+    const ratio = medianSecondsOf(runs) / medianSecondsOf(other.runs);
+    console.log(`${name}, ratio to the other executable: ${verdict(ratio, LIMIT_TO_OTHER_EXECUTABLE)}\n`);
+    withinLimits &&= isWithin(ratio, LIMIT_TO_OTHER_EXECUTABLE);
+  }
   return withinLimits;
+}
+
+function medianSecondsOf(runs: readonly Run[]): number {
+  return summarize(runs.map(({ seconds }) => seconds)).median;
 }
 
 /** @throws Error for an unknown name */

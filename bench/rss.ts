@@ -5,7 +5,8 @@ import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory, type Database, startMemberWith } from './databases.ts';
-import { table, verdict } from './measure.ts';
+import { isWithin, verdict } from './bounds.ts';
+import { table } from './measure.ts';
 import { BACKUP_RSS_MIB, measureBackup } from './warden.ts';
 
 /** Measures the peak RSS of a backup job for each database, store and encryption. */
@@ -31,7 +32,7 @@ export async function benchRss({ databases }: { databases: readonly Database[] }
           ...(encryption === 'age' ? { recipient } : {}),
         });
         const peak = measured.peakRssMiB;
-        withinLimits &&= peak <= BACKUP_RSS_MIB;
+        withinLimits &&= isWithin(peak, BACKUP_RSS_MIB);
         const row = [database, store, encryption, measured.seconds.toFixed(1), verdict(peak, BACKUP_RSS_MIB)];
         rows.push(row);
         console.log(row.join('  '));

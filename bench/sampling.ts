@@ -7,7 +7,8 @@ import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { product } from '../test/support/product.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
-import { processUsage, summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { processUsage, summarize, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 /** The CPU that monitoring may cost all members together, in percent of one core. */

@@ -6,7 +6,8 @@ import { requestHashesByPlan } from '../src/verify/proof/hash-requests.ts';
 import { planProof } from '../src/verify/proof/policy.ts';
 import { silentLogger } from '../src/telemetry/logger.ts';
 import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
-import { summarize, table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { summarize, table } from './measure.ts';
 import { measureImpact, grantProbeLease, type ClientImpact } from './probes.ts';
 
 /** The longest gap in writes or lease renewals that the README promises, in seconds. */

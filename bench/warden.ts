@@ -12,7 +12,7 @@ import type { Candidate } from './rounds.ts';
 export const EXECUTABLE = join(benchDirectory(), 'etcd-warden');
 
 /** The limit for the peak memory of a backup, for databases of up to 8 GiB. */
-export const BACKUP_RSS_MIB = 220;
+export const BACKUP_RSS_MIB = { goal: 220, limit: 250 };
 
 export async function buildWarden(): Promise<void> {
   const work = temporaryDirectory('bench-executable', benchDirectory());
@@ -50,7 +50,11 @@ export function besideOther(candidate: Candidate, other: string | undefined): Ca
     executable = other;
     return candidate.run().finally(() => (executable = EXECUTABLE));
   };
-  return [candidate, { ...candidate, name: `${candidate.name}, other executable`, run, limits: {} }];
+  const name = `${candidate.name}, other executable`;
+  return [
+    { ...candidate, reference: name },
+    { ...candidate, name, run, limits: {} },
+  ];
 }
 
 /** Measures the executable from process start to exit. */

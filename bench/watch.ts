@@ -9,7 +9,8 @@ import { copyAs, writeBackup } from '../test/support/backups/many-clusters.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory } from './databases.ts';
-import { table, verdict } from './measure.ts';
+import { verdict } from './bounds.ts';
+import { table } from './measure.ts';
 
 const LIMIT_S = 10;
 const HOUR = 3_600_000;
