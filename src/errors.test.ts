@@ -34,6 +34,10 @@ const EXIT_CODE_LABELS: Readonly<Record<number, string>> = {
   13: 'verification failed, or the backup is suspect',
   14: 'refused as unsafe',
   15: 'the doctor found a serious problem',
+  16: '`run --once`: maintenance failed or was refused',
+  17: '`run --once`: the verification of stored backups failed',
+  18: '`run --once`: missing copies were not completed',
+  19: '`run --once`: retention failed',
   130: 'interrupted',
 };
 

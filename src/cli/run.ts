@@ -233,7 +233,8 @@ async function runCommand(
     const reported = error instanceof WardenError && error.code === 'interrupted';
     const reason: unknown = stop.signal.aborted && !reported ? stop.signal.reason : error;
     const failure = describeFailure(reason);
-    if (isDaemon && !json) logger.error({ error: asError(reason) }, 'the daemon cannot continue');
+    if (isDaemon && !json)
+      logger.error({ error: asError(reason) }, options['once'] === true ? 'the run cannot continue' : 'the daemon cannot continue');
     else printFailure({ ...failure, text: completeCommands(failure.text) }, output, json);
     return explainDefault(failure.exitCode);
   } finally {

@@ -21,13 +21,13 @@ import type { ClusterStatus } from './cluster/controller.ts';
 import { Advisor } from './status/advisor.ts';
 import { createElectionCounter, type ElectionCounter } from './raft-election-counter.ts';
 import { conditionsOf } from './status/notification-conditions.ts';
-import { DiskMonitor, type ProbeDisk } from './jobs/disk-monitor.ts';
+import type { DiskMonitor, ProbeDisk } from './jobs/disk-monitor.ts';
 import { FindingMetrics } from './status/finding-metrics.ts';
 import { findingsOf } from './status/cluster-findings.ts';
-import { AbandonedJobs } from './jobs/abandoned-jobs.ts';
+import type { AbandonedJobs } from './jobs/abandoned-jobs.ts';
 import { isListing, readiness, SCHEDULER_STUCK_MS, statusText } from './status/readiness.ts';
 import { JobQueue, type JobExecutor } from './jobs/queue.ts';
-import { NO_CLUSTER } from './jobs/registry.ts';
+import { createHangTrackers } from './jobs/hang-trackers.ts';
 import { startLeadership, isActive, type StartLeadership } from './cluster/leader-election.ts';
 import { MountedFiles } from './mounted-files.ts';
 import { ClusterDiscovery } from './cluster/cluster-discovery.ts';
@@ -143,20 +143,17 @@ class Daemon {
     const metrics = this.#metrics;
     registerDisk(config.stateDir);
     const current = (): Config => this.#config;
-    this.#abandonedJobs = new AbandonedJobs({ clock, logger, metrics, stateDir: config.stateDir });
-    this.#disks = new DiskMonitor({
+    const hanging = createHangTrackers({
       clock,
       logger,
       metrics,
-      probe: this.#abandonedJobs.probeWith(this.#ports.probe(current, logger)),
-      onHung: ({ path, pid, sinceMs }) => this.#abandonedJobs.note({ pid, verb: 'probe', cluster: NO_CLUSTER, stores: [path], sinceMs }),
-      onRecovered: ({ store, pid }) => {
-        this.#abandonedJobs.forget(pid);
-        void this.#abandonedJobs.tick();
-        this.#scheduler.onStoreRecovered(store);
-      },
+      stateDir: config.stateDir,
+      probe: this.#ports.probe(current, logger),
+      onStoreRecovered: (store) => this.#scheduler.onStoreRecovered(store),
     });
-    const executor = this.#ports.createExecutor(current, logger, { disks: this.#disks, abandonedJobs: this.#abandonedJobs });
+    this.#abandonedJobs = hanging.abandonedJobs;
+    this.#disks = hanging.disks;
+    const executor = this.#ports.createExecutor(current, logger, hanging);
     this.#loadedMs = clock.now();
     const run: JobExecutor = (job, hooks) =>
       executor(job, hooks).catch((error: unknown) => {

@@ -162,7 +162,7 @@ function tryReadSecret(secret: Secret | undefined): string | undefined {
 }
 
 /** Joins conditions with the same code, for example two missing stores of one cluster. */
-function byKey(conditions: readonly Condition[]): Map<string, Condition> {
+export function byKey(conditions: readonly Condition[]): Map<string, Condition> {
   const all = new Map<string, Condition>();
   for (const condition of conditions) {
     const key = `${condition.cluster ?? ''}/${condition.code}`;

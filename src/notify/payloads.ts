@@ -121,14 +121,14 @@ function fields({ cluster, code, severity, text, resolved, sinceMs, steps = [] }
 }
 
 function alert(notice: Notice, nowMs: number): Record<string, unknown> {
-  const { cluster, code, severity, text, resolved, sinceMs } = notice;
+  const { cluster, code, severity, text, resolved, sinceMs, ttlMs = ALERT_TTL_MS } = notice;
   const next = nextOf(notice);
   const name = code.replaceAll(/(?:^|-)(\w)/g, (_all, letter: string) => letter.toUpperCase());
   return {
     labels: { alertname: `EtcdWarden${name}`, severity, ...(cluster === undefined ? {} : { cluster }) },
     annotations: { summary: oneLine(text), ...(next === undefined ? {} : { next: oneLine(next) }) },
     startsAt: new Date(sinceMs).toISOString(),
-    endsAt: new Date(resolved ? nowMs : nowMs + ALERT_TTL_MS).toISOString(),
+    endsAt: new Date(resolved ? nowMs : nowMs + ttlMs).toISOString(),
   };
 }
 

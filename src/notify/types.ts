@@ -19,4 +19,6 @@ export interface Condition {
 export interface Notice extends Condition {
   readonly resolved: boolean;
   readonly sinceMs: number;
+  /** How long Alertmanager keeps the alert firing unless it is sent again. The default suits the daemon. */
+  readonly ttlMs?: number;
 }

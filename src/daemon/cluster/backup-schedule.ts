@@ -147,6 +147,13 @@ export class BackupSchedule {
     return { joined: false, job };
   }
 
+  /** Like `backupNow`, but waits for the backup and its heartbeat. */
+  async runNow(): Promise<void> {
+    this.backupNow();
+    await this.#active?.error;
+    await this.#heartbeat;
+  }
+
   status(): ScheduleStatus {
     const nowMs = this.#context.clock.now();
     return {

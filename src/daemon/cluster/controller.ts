@@ -212,6 +212,38 @@ export class ClusterController {
     );
   }
 
+  /**
+   * Takes a backup, does the other work that is due, and waits for all of it. `run --once` calls this instead of `open`
+   * and `tick`. A failed job does not stop the others.
+   */
+  async runOnce(): Promise<void> {
+    this.#leadership = { role: 'alone', reason: 'a single run relies on the cluster lock' };
+    await this.#leaders.open();
+    await this.observe();
+
+    // NOSPACE recovery comes first, so that it never waits for a failing store.
+    const isRecovery = this.#maintenance.status().signals?.noSpace === true;
+    if (isRecovery) await this.#maintenance.runNow();
+
+    if (this.#config.backup.enabled) await this.#schedule.runNow();
+
+    // With a member down, the recovery has waited for this backup.
+    const needsRound = !isRecovery || this.#maintenance.awaitsBackup;
+    await Promise.all([needsRound ? this.#maintenance.runNow() : undefined, this.#finishStoreTasks()]);
+
+    // The status must show the cluster after this work.
+    await this.observe();
+    await this.#succession.close();
+  }
+
+  /** The end of a backup starts the post-backup tasks. So does the end of a verification, to replace damaged copies. */
+  async #finishStoreTasks(): Promise<void> {
+    await this.#postBackupTasks.settled();
+    this.#verification.tick(this.#ports.clock.now(), this.#postBackupTasks.stored.inventory);
+    await this.#verification.close();
+    await this.#postBackupTasks.settled();
+  }
+
   /** Never rejects. */
   observe(): Promise<void> {
     return this.#observer.probe();

@@ -155,6 +155,21 @@ export class MaintenanceSchedule {
     return Math.min(this.#slotMs, this.#replanMs, nowMs + nextMs - monotonicMs);
   }
 
+  /** Runs a round as if a slot were due. Without a schedule, it takes a crossed threshold or NOSPACE. */
+  async runNow(): Promise<void> {
+    const { clock, stopping } = this.#context;
+    if (stopping.aborted || !this.#config.maintenance.enabled) return;
+    const hasSchedule = this.#slots !== undefined;
+    const cause = this.awaitsBackup ? 'again' : this.#due(clock.now(), clock.monotonicMs(), hasSchedule);
+    if (cause !== undefined) this.#start(cause, false);
+    await this.#run?.done;
+  }
+
+  /** Whether the last round was a NOSPACE recovery that needs a new backup to continue. */
+  get awaitsBackup(): boolean {
+    return this.#last?.refusals.some(({ rule }) => rule === 'not-saved') === true;
+  }
+
   status(): MaintenanceStatus {
     const { enabled } = this.#config.maintenance;
     const run = this.#run;
@@ -238,7 +253,7 @@ export class MaintenanceSchedule {
     this.#attempts = isTransient ? this.#attempts + 1 : 0;
     // After a failed round, the planner determines how long to back off, so run it again soon.
     if (isTransient || outcome === 'failed') this.#retryLater(Math.max(1, this.#attempts));
-    if (refusals.some(({ rule }) => rule === 'not-saved')) this.#backUpForRecovery();
+    if (this.awaitsBackup) this.#backUpForRecovery();
     const fields = {
       outcome,
       ...(actions.length > 0 ? { actions: actions.map(({ action, member, tookMs }) => ({ action, member, tookMs })) } : {}),

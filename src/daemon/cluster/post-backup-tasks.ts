@@ -159,6 +159,11 @@ export class PostBackupTasks {
       });
   }
 
+  /** Waits until no task is running, including those that other tasks start. */
+  async settled(): Promise<void> {
+    while (this.#running !== undefined || this.#copies !== undefined) await Promise.all([this.#running, this.#copies]);
+  }
+
   async close(): Promise<void> {
     await Promise.all([this.#running, this.#copies, this.#joins]);
   }

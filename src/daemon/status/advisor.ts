@@ -35,7 +35,7 @@ export class Advisor {
     if (findings.length === 0 || cluster === undefined) return findings;
     const advice = this.#advice;
     if (advice === undefined) {
-      if (!this.#isLoading) void this.#load();
+      if (!this.#isLoading) void this.load();
       return findings;
     }
     const view = status.observation?.view;
@@ -56,7 +56,8 @@ export class Advisor {
     return this.#advice?.nextSteps(findings) ?? [];
   }
 
-  async #load(): Promise<void> {
+  /** Never rejects. */
+  async load(): Promise<void> {
     this.#isLoading = true;
     try {
       const [advice, commandBuilders, hostSetup] = await Promise.all([
