@@ -11,10 +11,15 @@ export type { NewSetting as Setting } from '../platform/settings.ts';
 
 /**
  * @param rounds all members get the settings of one round before the next round starts
+ * @param unchanged the names of the members to leave out
  * @throws only when the signal aborts
  */
-export async function planRollout(checkContext: CheckContext, rounds: readonly (readonly NewSetting[])[]): Promise<readonly Step[]> {
+export async function planRollout(
+  checkContext: CheckContext,
+  rounds: readonly (readonly NewSetting[])[],
+  unchanged: readonly string[] = [],
+): Promise<readonly Step[]> {
   const { cluster, context, view } = checkContext;
-  const steps = rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds });
+  const steps = rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds, unchanged });
   return withPrecautions(steps, restartHazards(await findLocalMembers(cluster, view, context.signal)));
 }

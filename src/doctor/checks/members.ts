@@ -26,8 +26,8 @@ export const members: Check = {
     if (by === 'schedule') state.learned.members = { backup: '', value: since };
     const shown = by === 'schedule' ? pastGracePeriod(all, since, nowMs) : all.filter(({ needsTime }) => needsTime !== true);
     const findings = await Promise.all(
-      shown.map(async ({ finding, settings }): Promise<Finding> =>
-        settings === undefined ? finding : { ...finding, steps: await planRollout(checkContext, [settings]) },
+      shown.map(async ({ finding, settings, unchanged }): Promise<Finding> =>
+        settings === undefined ? finding : { ...finding, steps: await planRollout(checkContext, [settings], unchanged) },
       ),
     );
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);

@@ -96,8 +96,11 @@ function gapsOf(facts: QuotaFacts): string[] {
   return [`the quota of ${member.name}, which does not report it${why}: set \`maintenance.quota\``];
 }
 
-async function withSteps({ before = [], change, after = [], ...finding }: QuotaFinding, checkContext: CheckContext): Promise<Finding> {
+async function withSteps(
+  { before = [], change, unchanged, after = [], ...finding }: QuotaFinding,
+  checkContext: CheckContext,
+): Promise<Finding> {
   const stepOf = ({ title, args }: WardenStep): Step => ({ title, commands: [wardenCommand(checkContext, ...args)] });
-  const rolling = change === undefined ? [] : await planRollout(checkContext, [change]);
+  const rolling = change === undefined ? [] : await planRollout(checkContext, [change], unchanged);
   return { ...finding, steps: [...before.map(stepOf), ...rolling, ...after.map(stepOf)] };
 }

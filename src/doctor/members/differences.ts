@@ -34,7 +34,10 @@ export function quotas({ view, samples }: MembersObservation): Condition[] {
   });
   const groups = [...Map.groupBy(known, ({ bytes }) => bytes)].toSorted(([a], [b]) => a - b);
   if (groups.length < 2) return [];
-  const largest = groups.findLast(([bytes]) => bytes !== Infinity)?.[0] ?? 0;
+  const largestQuota = groups.findLast(([bytes]) => bytes !== Infinity)?.[0] ?? 0;
+  // A member without a quota can have outgrown that of the others.
+  const largestDatabase = Math.max(...view.members.map(({ status }) => status?.dbSize ?? 0));
+  const common = largestDatabase < largestQuota ? largestQuota : 2 ** Math.ceil(Math.log2(2 * largestDatabase));
   const text = (bytes: number): string => (bytes === Infinity ? 'no quota' : formatBytes(bytes));
   return [
     {
@@ -43,9 +46,10 @@ export function quotas({ view, samples }: MembersObservation): Condition[] {
       finding: {
         code: 'quotas-differ',
         measured: groups.map(([bytes, members]) => `${members.map(({ name }) => name).join(', ')}: ${text(bytes)}`).join('; '),
-        remedy: `Set --quota-backend-bytes=${largest} (${formatBytes(largest)}) on all members, if their disks have enough space for it.`,
+        remedy: `Set --quota-backend-bytes=${common} (${formatBytes(common)}) on all members, if their disks have enough space for it.`,
       },
-      settings: [{ flag: 'quota-backend-bytes', value: String(largest) }],
+      settings: [{ flag: 'quota-backend-bytes', value: String(common) }],
+      unchanged: known.filter(({ bytes }) => bytes === common).map(({ name }) => name),
     },
   ];
 }

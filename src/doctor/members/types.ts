@@ -23,6 +23,8 @@ export interface Condition {
   readonly needsTime?: true;
   /** The etcd settings that fix the condition. */
   readonly settings?: readonly NewSetting[];
+  /** The names of the members that have these settings already. */
+  readonly unchanged?: readonly string[];
 }
 
 const MINUTE_MS = 60_000;

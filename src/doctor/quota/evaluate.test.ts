@@ -208,3 +208,19 @@ test('with backups off, the evidence does not mention a backup', () => {
   const given = facts(2000, 1990);
   expect(first({ ...given, state: { ...given.state, backupsOff: true } }).evidence).toContain('it is unknown which keys use the space');
 });
+
+describe('a larger quota', () => {
+  function withQuotas(sizeMib: number, ...quotas: readonly (number | undefined)[]): QuotaFacts {
+    const usual = facts(sizeMib, sizeMib);
+    const members = usual.state.members.map((member, index) => ({ ...member, quota: { ...member.quota, bytes: quotas[index] } }));
+    return { ...usual, state: { ...usual.state, members } };
+  }
+
+  test('is that of the other members if it is enough, and they are not restarted', () => {
+    expect(first(withQuotas(1, 2 * GIB, 2 * GIB, 8192))).toMatchObject({ change: [{ value: String(2 * GIB) }], unchanged: ['m1', 'm2'] });
+  });
+
+  test('is above that of every member otherwise, and a member without a quota gets none', () => {
+    expect(first(withQuotas(2000, undefined, 2 * GIB, GIB))).toMatchObject({ change: [{ value: String(4 * GIB) }], unchanged: ['m1'] });
+  });
+});

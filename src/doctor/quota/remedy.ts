@@ -1,12 +1,12 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
 import { formatBytes } from '../../util/units.ts';
-import { isNearQuota, isRelievedByDefrag, sizesOf } from '../../maintenance/planner/thresholds.ts';
+import { isNearQuota, isRelievedByDefrag, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/recovery-commands.ts';
 import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './reclaimable-space.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
 
-type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'after'>;
+type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'unchanged' | 'after'>;
 
 export function remedyOf(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
   return hasNospaceAlarm(facts.state) ? nospaceRecovery(member, reclaimable, facts) : precaution(member, reclaimable, facts);
@@ -43,15 +43,34 @@ function nospaceRecovery(member: MemberState, reclaimable: ReclaimableSpace, fac
   };
 }
 
-function largerQuota(member: MemberState, { history }: ReclaimableSpace, { policy }: QuotaFacts, isLast: boolean): Remedy {
+function largerQuota(member: MemberState, { history }: ReclaimableSpace, facts: QuotaFacts, isLast: boolean): Remedy {
   const current = member.quota.bytes ?? 0;
-  const raised = raisedQuota(current, member.dbSizeInUse - (history ?? 0), policy);
+  const raised = commonQuota(current, history ?? 0, facts);
+  const roomy = facts.state.members.filter((each) => hasKnownQuota(each) && (each.quota.bytes ?? Infinity) >= raised);
   const first = isLast ? 'free space with the first commands below; if the database stays full, ' : '';
   const beyond = raised > RECOMMENDED_QUOTA ? ', which is more than etcd recommends' : '';
   return {
     change: [{ flag: 'quota-backend-bytes', value: String(raised) }],
+    ...(roomy.length > 0 && { unchanged: roomy.map(({ name }) => name) }),
     remedy: `${first}delete unneeded keys, or raise the quota from ${formatBytes(current)} to ${formatBytes(raised)}${beyond}`,
   };
+}
+
+function hasKnownQuota({ reachable, quota }: MemberState): boolean {
+  return reachable && quota.source !== 'default';
+}
+
+/** Returns a quota that fits every member and lowers none: the largest present one, if that is enough. */
+function commonQuota(current: number, history: number, { state, policy }: QuotaFacts): number {
+  const members = state.members.filter(({ reachable }) => reachable);
+  const largest = Math.max(current, ...members.filter(hasKnownQuota).map(({ quota }) => quota.bytes ?? 0));
+  const dbSize = Math.max(...members.map((member) => member.dbSize));
+  const dbSizeInUse = Math.max(...members.map((member) => member.dbSizeInUse));
+  const isEnough = largest > current && !wouldFill(dbSize, { dbSize, dbSizeInUse, quotaBytes: largest }, policy);
+  if (isEnough) return largest;
+  const raised = raisedQuota(largest, dbSizeInUse - history, policy);
+  // etcd counts the whole file, which can be far above a quota that was lowered.
+  return raised > dbSize ? raised : raisedQuota(largest, dbSize, policy);
 }
 
 /** Without a daemon, the age of revisions is unknown, so retention is by count. With large values, a few revisions can fill a database. */

@@ -36,6 +36,8 @@ export interface QuotaFinding extends Omit<Finding, 'steps'> {
   readonly before?: readonly WardenStep[];
   /** The settings for a rolling change. */
   readonly change?: readonly Setting[];
+  /** The names of the members that do not need the change. */
+  readonly unchanged?: readonly string[];
   readonly after?: readonly WardenStep[];
 }
 

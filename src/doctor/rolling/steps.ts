@@ -15,6 +15,8 @@ import { commandBuildersOf, etcdctlCommand, locationOf, wardenCommand, type Comm
 export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {
   readonly host: MemberHost;
   readonly rounds: readonly (readonly NewSetting[])[];
+  /** The names of the members to leave out. */
+  readonly unchanged?: readonly string[];
 }
 
 export function rollingSteps(plan: RollingPlan): Step[] {
@@ -24,10 +26,11 @@ export function rollingSteps(plan: RollingPlan): Step[] {
   if (rounds.length === 0) return [];
   if (changeAll !== undefined) return changeAll(rounds, host);
   let leader = view.members.find(({ id }) => id === view.leader);
+  const changing = view.members.filter(({ name }) => plan.unchanged?.includes(name) !== true);
   const steps: Step[] = [];
   for (const settings of rounds) {
     if (change === undefined) steps.push(settingsStep(settings));
-    for (const member of inOrder(view.members, leader)) {
+    for (const member of inOrder(changing, leader)) {
       // etcd hands over its leadership when it gets SIGTERM.
       const successor = member === leader && !changeWaits ? successorOf(member, view.members) : undefined;
       if (successor !== undefined) {
