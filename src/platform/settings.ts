@@ -116,8 +116,15 @@ export async function withConfigFile(
   };
 }
 
+/** The nested settings of the configuration file are read under their key, with the prefix of their section. */
+export const SECTION_PREFIXES: ReadonlyMap<string, string> = new Map([
+  ['client-transport-security', ''],
+  ['peer-transport-security', 'peer-'],
+  ['socket-options', 'socket-'],
+]);
+
 /**
- * The file is YAML or JSON. Of the nested settings, only those for TLS are read, under the names of their flags.
+ * The file is YAML or JSON.
  * @returns undefined if it is neither
  */
 async function settingsInFile(content: string): Promise<Setting[] | undefined> {
@@ -126,7 +133,7 @@ async function settingsInFile(content: string): Promise<Setting[] | undefined> {
   // etcd converts the file to JSON, and Go matches JSON keys in any case.
   return Object.entries(found).flatMap(([key, value]: [string, unknown]): Setting[] => {
     const name = key.toLowerCase();
-    const prefix = { 'client-transport-security': '', 'peer-transport-security': 'peer-' }[name];
+    const prefix = SECTION_PREFIXES.get(name);
     const entries = typeof prefix === 'string' && typeof value === 'object' && value !== null ? Object.entries(value) : [];
     const nested = entries.map(([flag, text]) => [`${prefix}${flag.toLowerCase()}`, text] as const);
     return [[name, value] as const, ...nested].map(([flag, text]) => ({ name: flag, value: plain(text), source: 'file' }));
@@ -149,5 +156,6 @@ export async function parseYaml(content: string): Promise<object | undefined> {
 }
 
 function plain(value: unknown): string {
+  if (Array.isArray(value)) return value.map(plain).join(',');
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
 }

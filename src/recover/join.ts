@@ -23,6 +23,7 @@ import { accessAt, type RecoverContext } from './context.ts';
 import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
 import type { GatheredFacts, OldMember, Target } from './decide/types.ts';
+import { checkJoinTarget } from './host/join-target.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
 import { listOldData } from './host/old-data.ts';
 import { checkJoinEdits, managerOf } from './host/service.ts';
@@ -113,8 +114,8 @@ export async function checkJoin(journal: JoinJournal, situation: Situation | und
   const { member } = journal;
   const { signal, cluster } = context;
   const databaseBytes = situation?.disk?.databaseBytes ?? 0;
-  const sightings = await situation?.probe.sight([]);
-  const warnings = await checkHost(member, { joins: true, databaseBytes, sightings, isResumed: situation === undefined }, context);
+  const warnings = await checkHost(member, { joins: true, databaseBytes, isResumed: situation === undefined }, context);
+  await checkJoinTarget(journal, context);
   if (situation === undefined) return { edits: [], warnings };
   // The recovered cluster may not run yet. It most likely has the users of the old data.
   warnings.push(...(await checkLogin(situation.disk?.summary, accessOf(cluster), { ...member, mayChange: true })));

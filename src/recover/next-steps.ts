@@ -47,6 +47,7 @@ export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, health, f
   const absent = others.filter(({ name }) => !running.includes(name));
   const later = absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags);
   const changed = controlPlane ?? (moved && { ...moved, name: member.name, address: hostOf(moved.server), createdKeys: [] });
+  const needsVersion = `each host needs etcd ${journal.rebuild.etcdVersion}: an older minor release cannot join`;
   const next = [
     ...evictionSteps(journal, health),
     ...endpointSteps(endpoint, absent, others, member),
@@ -58,6 +59,7 @@ export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, health, f
       why: 'until then, keep it off: old members that start can form the old cluster again, and accept writes',
       where: locationOf(other),
       commands: [joinCommandOf(member, other, flags)],
+      notes: [needsVersion],
     })),
     ...others
       .filter((other) => !absent.includes(other))
@@ -65,6 +67,7 @@ export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, health, f
         title: 'the stopped members join now; run their command again if it is no longer waiting',
         where: locationOf(other),
         commands: [joinCommandOf(member, other, flags)],
+        notes: [needsVersion],
       })),
   ];
   return { next, later };

@@ -5,27 +5,16 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import type { DataPaths } from '../local-data/data-dir.ts';
 import { findExisting } from '../local-data/paths.ts';
 import { WAL_FILE_BYTES } from '../local-data/wal.ts';
-import { DEFAULT_QUOTA } from '../maintenance/observe/quota.ts';
-import { type UsedSettings, valueOf } from '../platform/settings.ts';
+import { fillsQuota } from '../member/quota.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatBytes } from '../util/units.ts';
 import type { RecoverContext } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 
-/** Above this share of the quota, the first writes of the clients could raise NOSPACE again. */
-const FULL = 0.8;
+export { fillsQuota, quotaOf } from '../member/quota.ts';
+
 const SCRATCH = 'the copy to which the raft log is applied';
-
-/** A negative value turns the quota off. */
-export function quotaOf(used: UsedSettings): number {
-  const bytes = Number(valueOf(used, 'quota-backend-bytes')) || DEFAULT_QUOTA;
-  return bytes < 0 ? Infinity : bytes;
-}
-
-export function fillsQuota(bytes: number, quota: number): boolean {
-  return bytes > FULL * quota;
-}
 
 interface NewDatabase {
   readonly bytes: number;

@@ -43,7 +43,7 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
   if (dryRun)
     return {
       json: json('planned'),
-      text: [`this command would ${what}`, edits.map((path) => `it would change ${path}`), gatesText(gates, 'overridden')],
+      text: [`this command would ${what}`, edits.map((path) => `it would change ${path}`), gatesText(gates, 'overridden', 'warned')],
     };
   const danger = gates.find(({ verdict }) => verdict === 'overridden')?.message;
   if (danger !== undefined) await confirm(invocation, `${what}; ${danger}`, `${what}? Danger: ${danger}.`);
@@ -53,6 +53,7 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
   return {
     json: json(pending === undefined ? 'done' : 'started'),
     text: [
+      gatesText(gates, 'warned'),
       edits.map((path) => `changed ${path}; the original is next to it`),
       pending === undefined ? `${name} was restarted, and has caught up` : `${name} was restarted, but has not caught up: ${pending}`,
     ],

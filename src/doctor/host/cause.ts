@@ -2,6 +2,7 @@
 import type { FaultCode, StartCause } from '../../etcd/log/faults.ts';
 import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
 import type { StartObstacle, StartObstacleCode } from '../../platform/start/types.ts';
+import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { command } from '../../util/quote.ts';
@@ -92,6 +93,7 @@ const diskHangs: Rule = ({ instance: { effective }, disk }) => {
 const OBSTACLE_CODES: Partial<Record<StartObstacleCode, FindingCode>> = {
   'unit-masked': 'unit-masked',
   'flag-unknown': 'settings-invalid',
+  'flag-invalid': 'settings-invalid',
   'flag-conflict': 'settings-invalid',
   'flag-missing': 'settings-invalid',
   'disk-not-mounted': 'disk-not-mounted',
@@ -153,11 +155,10 @@ const locked: Rule = ({ instance: { label, pid }, disk }) => {
 };
 
 const tooOld: Rule = ({ instance: { label, next }, disk, start }) => {
-  const version = start?.binary?.version ?? /:v?(3\.\d+\.\d+)[^:/]*$/.exec(next?.image ?? '')?.[1];
-  const release = typeof disk === 'object' ? disk.release : undefined;
-  const minorOf = (text = ''): number => Number(text.split('.')[1]);
-  if (!(minorOf(version) < minorOf(release))) return undefined;
-  const wanted = `etcd 3.${minorOf(release)}`;
+  const version = start?.binary?.version ?? versionOfImage(next?.image);
+  const needed = neededRelease(version, typeof disk === 'object' ? [disk.release] : []);
+  if (needed === undefined) return undefined;
+  const wanted = `etcd ${needed}`;
   const message = `${label} starts etcd ${version}, but its data is from ${wanted}`;
   return { code: 'binary-too-old', message, steps: [manualStep(`install ${wanted} again`)], starts: true };
 };

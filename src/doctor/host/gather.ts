@@ -2,15 +2,12 @@
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { basename, join } from 'node:path';
-import { withFile } from '../../archive/file-access.ts';
-import { openBolt } from '../../boltdb/bolt.ts';
 import { asError } from '../../errors.ts';
 import { type LastRun, lastRunOf } from '../../etcd/log/last-run.ts';
 import { type DataPaths, inspectDataDir, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { type DatabaseFacts, readDatabaseFacts } from '../../local-data/database-facts.ts';
 import { findLockHolder } from '../../local-data/in-use.ts';
 import { isRoot } from '../../local-data/owner.ts';
-import { readHead, releaseOf } from '../../mvcc/head.ts';
-import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { listProcesses } from '../../platform/instances/processes.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
@@ -49,7 +46,7 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
     const attempt = <T>(what: string, work: Promise<T> | undefined): Promise<T | undefined> =>
       orAbort(work, signal).catch((error: unknown) => void gaps.push(`${what}: ${asError(error).message}`));
     const { platform, unit, next, effective } = instance;
-    const database = attempt('the member list', effective.readAt && readDatabase(effective.readAt, signal));
+    const database = attempt('the member list', effective.readAt && readDatabaseFacts(effective.readAt.dataDir, signal));
     const disk = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
     const observed = attempt('the process', observeProcess(instance, signal));
     const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
@@ -123,20 +120,7 @@ async function readPod({ unit, manifest, next }: EtcdInstance, signal: AbortSign
   };
 }
 
-/** @returns undefined if the database cannot be read, which {@link readDisk} reports */
-async function readDatabase(
-  { dataDir }: DataPaths,
-  signal: AbortSignal,
-): Promise<{ readonly members: readonly StoredMember[]; readonly release: string } | undefined> {
-  const read = () =>
-    withFile(join(dataDir, 'member/snap/db'), async (file) => {
-      const db = await openBolt(file, signal);
-      return { members: (await readStoredMembers(db, signal)).members, release: releaseOf(await readHead(db, signal)) };
-    });
-  return withDiskTimeout(dataDir, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
-}
-
-async function readDisk(paths: DataPaths, database: ReturnType<typeof readDatabase>, signal: AbortSignal): Promise<DiskFacts | 'hangs'> {
+async function readDisk(paths: DataPaths, database: Promise<DatabaseFacts | undefined>, signal: AbortSignal): Promise<DiskFacts | 'hangs'> {
   const member = join(paths.dataDir, 'member');
   const changed = () => stat(member).then(({ ctimeMs }) => ctimeMs, asError);
   const changedMs = await withDiskTimeout(member, changed, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);

@@ -73,6 +73,8 @@ export interface Evidence {
   readonly obstacles: readonly string[];
   /** Why the new member could not start with an empty data directory there, even if an operator moves the old data. */
   readonly freshStartObstacle?: Refusal | undefined;
+  /** Why the etcd of this host could not join the other members. */
+  readonly joinObstacle?: Refusal | undefined;
 }
 
 export function symptomsOf(

@@ -238,8 +238,9 @@ function joiningGates(state: ReplaceState, subject: Subject): MemberGate[] {
 function localAccessGates(
   { data, process }: ReplaceState,
   { old }: Subject,
-  { obstacles, managed, freshStartObstacle }: Evidence,
+  { obstacles, managed, freshStartObstacle, joinObstacle }: Evidence,
 ): MemberGate[] {
+  if (joinObstacle !== undefined) return [gate('start-settings', 'refused', joinObstacle.message, { hint: joinObstacle.hint })];
   if (old === undefined || data === undefined) return [];
   const refusals =
     freshStartObstacle === undefined

@@ -14,6 +14,7 @@ import { findStayingNames, neededPathsOf } from '../../local-data/other-files.ts
 import { isSameFile } from '../../platform/instances/files.ts';
 import { tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
+import { findJoinObstacle } from '../join-check.ts';
 import { symptomsOf, symptomsOfLog, type EditTrial, type Evidence } from './diagnose.ts';
 import type { LocalService } from './local/service-manager.ts';
 import { findObstacles } from './local/obstacles.ts';
@@ -123,6 +124,8 @@ export async function gatherEvidence(
   const isOther = managed?.dataDir !== undefined && dataPaths !== undefined && !(await isSameFile('/', managed.dataDir, dataPaths.dataDir));
   const { old } = subjectOf(state);
   const writeFailure = old && (await probeWrites(access, { ...view, members: [old] }, signal)).members[0]?.writeFailure;
+  const others = view.members.flatMap(({ id, peerUrls, status }) => (status === undefined || id === old?.id ? [] : [{ peerUrls, status }]));
+  const joinObstacle = manager !== undefined && managed !== undefined ? await findJoinObstacle(manager, others, signal) : undefined;
   const known = {
     log,
     dropsWrites: writeFailure === 'dropped',
@@ -132,6 +135,7 @@ export async function gatherEvidence(
     staying,
     obstacles,
     freshStartObstacle,
+    joinObstacle,
   };
   // Wrong data has no other symptom. But HashKV blocks writes on each member, so the comparison is skipped if the
   // member is broken anyway.

@@ -13,17 +13,20 @@ import { hasData } from '../../local-data/data-dir.ts';
 import { writeEdit } from '../../local-data/files.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readOpenJournals } from '../../platform/recovery-journal.ts';
+import { withChange } from '../../platform/service/edited-launch.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
 import { isServing, listenPeerUrlOf, type StartWatch, startWatched, waitUntilServing } from '../../platform/service/start.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { isSet } from '../../platform/settings.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { wait } from '../../util/waiting.ts';
 import { joinProgress } from '../join.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
 import { type RestartFacts, restartGates } from './gates.ts';
 import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
+import { readNextStart } from './next-start.ts';
+import { startGates } from './start-gates.ts';
 
 export interface RestartRequest extends LocalChoice {
   readonly cluster: string;
@@ -76,21 +79,20 @@ export async function planRestart(request: RestartRequest, context: JobContext):
       : view.members.find(({ id }) => hex(id) === identity.memberId);
 
   async function evaluate(view: ClusterView | Error): Promise<MemberGate[]> {
-    const launch = await service.readLaunch(signal);
-    const forced = request.changes.findLast(({ flag }) => flag === 'force-new-cluster') ?? { value: valueOf(launch, 'force-new-cluster') };
+    const launch = request.changes.reduce(withChange, await service.readLaunch(signal));
     const isEmpty = launch.dataDir !== undefined && !(await hasData(launch.dataDir));
     const isRecovering = (await readOpenJournals()).open.some(({ member }) => member.platform === platform && member.unit === unit);
-    return restartGates({
-      label: service.name,
-      view,
-      own: ownIn(view),
+    const member = { label: service.name, view, own: ownIn(view) };
+    const stopGates = restartGates({
+      ...member,
       isServing: await isServing(listenPeerUrlOf(effective), signal),
-      // These are the false values of Go's ParseBool.
-      forcesNewCluster: !/^(?:0|f|false|)$/i.test(forced.value ?? ''),
+      forcesNewCluster: isSet(launch, 'force-new-cluster'),
       dataProblem: conflict ?? (isEmpty ? `${launch.dataDir} has no data, so ${service.name} could start a new cluster` : undefined),
       hold: (await service.findHold?.()) ?? (isRecovering ? 'a recovery on this host is unfinished' : undefined),
       obstacle: await service.findObstacle(signal),
     });
+    const start = await readNextStart(instance, launch, context.now(), signal);
+    return [...stopGates, ...startGates(member, request.changes, start)];
   }
 
   async function catchUp(findFailure: StartWatch, hadQuorum: boolean): Promise<string | undefined> {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { readPodLaunches } from '../instances/pods.ts';
 import { givenSettings, valueOf } from '../settings.ts';
-import { membershipChanges, withPodFlag } from './settings-text.ts';
+import { membershipChanges, withConfigValue, withPodFlag } from './settings-text.ts';
 import { planUnitEdits } from './unit-edits.ts';
 
 const ALONE = 'm1=https://10.0.0.1:2380';
@@ -128,5 +128,28 @@ spec:
     expect(launch?.settings.map(({ name }) => name).toSorted()).toEqual(['initial-cluster', 'initial-cluster-state', 'name']);
     expect(valueOf(launch!, 'initial-cluster')).toBe(ALONE);
     expect(text).toContain('defaultMode: 0400');
+  });
+});
+
+describe('a configuration file', () => {
+  test.each([
+    ['quota-backend-bytes', '4_096', "quota-backend-bytes: '1' # bytes\n", 'quota-backend-bytes: 4096 # bytes\n'],
+    ['snapshot-count', '010', 'Snapshot-Count: 1\nsnapshot-count: 2\n', 'Snapshot-Count: 8\n'],
+    ['auto-compaction-retention', '1', 'name: a\n', 'name: a\nauto-compaction-retention: "1"\n'],
+    ['grpc-keepalive-timeout', '1m1.5s', 'name: a\n', 'name: a\ngrpc-keepalive-timeout: 61500000000\n'],
+    ['pre-vote', '0', 'pre-vote: yes\n', 'pre-vote: false\n'],
+    ['peer-cert-allowed-cn', 'a,b', 'peer-transport-security:\n', 'peer-transport-security:\n  allowed-cn:\n  - a\n  - b\n'],
+    ['flag-of-a-later-release', '7', 'name: a\n', 'name: a\nflag-of-a-later-release: 7\n'],
+  ])('gets %s=%s in the type that etcd expects', (flag, value, before, after) => {
+    expect(withConfigValue(before, { flag, value })).toBe(after);
+  });
+
+  test('does not get a setting that etcd would ignore there', () => {
+    expect(() => withConfigValue('name: a\n', { flag: 'peer-crl-file', value: '/crl' })).toThrow('does not read peer-crl-file');
+  });
+
+  test('is not changed where the change would also reach the other port', () => {
+    const text = 'client-transport-security: &tls\n  cert-file: /a\npeer-transport-security: *tls\n';
+    for (const flag of ['cert-file', 'peer-cert-file']) expect(() => withConfigValue(text, { flag, value: '/b' })).toThrow('YAML anchor');
   });
 });

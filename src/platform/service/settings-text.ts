@@ -1,7 +1,8 @@
 /** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
-import { isMap, isScalar, isSeq, parseDocument, Scalar, type YAMLMap, type YAMLSeq } from 'yaml';
+import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAMLMap, type YAMLSeq } from 'yaml';
 import { WardenError } from '../../errors.ts';
-import { type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { configFileOf, SECTION_PREFIXES, type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
 
 export interface SettingChange {
   /** Without its dashes. */
@@ -17,7 +18,10 @@ export interface FileEdit {
 
 /** etcd treats an empty value like none. */
 export function isApplied(used: Pick<UsedSettings, 'settings'>, { flag, value }: SettingChange): boolean {
-  return (valueOf(used, flag) || undefined) === value;
+  if (configFileOf(used.settings) === undefined) return (valueOf(used, flag) || undefined) === value;
+  const { section = '', key = flag } = configKeyOf(flag) ?? {};
+  const written = valueOf(used, `${SECTION_PREFIXES.get(section) ?? ''}${key}`) || undefined;
+  return written === (value === undefined ? undefined : String(configValueOf(flag, value)));
 }
 
 export function cannotSetError(where: string, { flag, value }: SettingChange): WardenError {
@@ -68,7 +72,7 @@ export function withVariable(text: string, { flag, value }: SettingChange, prefi
 export function withFlag(text: string, { flag, value }: SettingChange): string {
   const written = String.raw`(?:\\"[^"]*\\"|"[^"]*"|'[^']*'|[^\s"'\\]+)`;
   // Go does not take the next word as the value of a Boolean flag.
-  const isBoolean = flag === 'force-new-cluster' || value === 'true' || value === 'false';
+  const isBoolean = kindOf(flag) === 'boolean' || value === 'true' || value === 'false';
   const separator = isBoolean ? '=' : String.raw`(?:=|(?:\s|\\\r?\n)+(?!-))`;
   const pattern = new RegExp(String.raw`^[ \t]*[#;].*|(?<![\w-])(--?${flag})(?![\w-])(?:${separator}${written})?`, 'gm');
   const replacement = (name: string): string => (value === undefined ? '' : `${name}=${value}`);
@@ -80,19 +84,49 @@ const YAML_INPUT = { version: '1.1', uniqueKeys: false, logLevel: 'silent' } as 
 /** As kubeadm writes it. */
 const YAML_OUTPUT = { lineWidth: 0, indentSeq: false } as const;
 
-/** Edits the `--config-file`, whose keys etcd matches in any case. */
+/**
+ * Edits the `--config-file`.
+ * @throws WardenError `refused` for a setting that the file cannot have
+ */
 export function withConfigValue(text: string, { flag, value }: SettingChange): string {
   const document = parseDocument(text, YAML_INPUT);
-  const map = document.contents;
-  if (document.errors.length > 0 || !isMap(map)) return text;
-  const keys = map.items.flatMap(({ key }) => (isScalar(key) && String(key.value).toLowerCase() === flag ? [key.value] : []));
-  if (map.flow === true && isJson(text)) {
-    const kept = Object.entries(JSON.parse(text) as object).filter(([key]) => !keys.includes(key));
-    return `${JSON.stringify({ ...Object.fromEntries(kept), [flag]: value }, undefined, 2)}\n`;
-  }
-  for (const key of value === undefined ? keys : keys.slice(1)) document.delete(key);
-  if (value !== undefined) document.set(keys[0] ?? flag, value);
-  return document.toString(YAML_OUTPUT);
+  const root = document.contents;
+  if (document.errors.length > 0 || !isMap(root)) return text;
+  const location = configKeyOf(flag);
+  if (location === undefined)
+    throw new WardenError('refused', `etcd does not read ${flag} from its configuration file`, {
+      hint: 'to use it, give etcd all its settings as flags or environment variables',
+    });
+  const map = location.section === undefined ? root : ensureSection(root, location.section);
+  const typed = value === undefined ? undefined : document.createNode(configValueOf(flag, value));
+  setEntry(map, location.key, typed);
+  return isJson(text) ? `${JSON.stringify(document.toJS(), undefined, 2)}\n` : document.toString(YAML_OUTPUT);
+}
+
+/** etcd matches keys in any case. */
+function entriesOf({ items }: YAMLMap, name: string): YAMLMap['items'] {
+  return items.filter(({ key }) => isScalar(key) && String(key.value).toLowerCase() === name);
+}
+
+function ensureSection(root: YAMLMap, name: string): YAMLMap {
+  const present = entriesOf(root, name).at(-1)?.value;
+  if (isMap(present) && present.anchor === undefined) return present;
+  if (isMap(present) || isAlias(present))
+    throw new WardenError('refused', `${name} shares its settings through a YAML anchor`, { hint: 'edit the configuration file manually' });
+  const section = new YAMLMap();
+  setEntry(root, name, section);
+  return section;
+}
+
+/** Leaves one entry with this name, or none. A new node replaces the old one, whose quotes would make a number a text. */
+function setEntry(map: YAMLMap, name: string, value: Node | undefined): void {
+  const entries = entriesOf(map, name);
+  const kept = value === undefined ? undefined : entries[0];
+  map.items = map.items.filter((entry) => entry === kept || !entries.includes(entry));
+  if (value === undefined) return;
+  if (kept === undefined) return map.set(name, value);
+  if (isScalar(kept.value)) Object.assign(value, { comment: kept.value.comment, anchor: kept.value.anchor });
+  kept.value = value;
 }
 
 function isJson(text: string): boolean {

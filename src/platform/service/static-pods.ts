@@ -17,6 +17,7 @@ import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../
 import { listProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
+import { versionOfImage } from '../start/version.ts';
 import { heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
 import { runCommand } from './run-command.ts';
@@ -211,6 +212,7 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
     findObstacle: () => findMoveObstacle(unit),
     isStarted: () => exists(manifest),
     readLaunch,
+    readVersion: async () => versionOfImage((await readLaunch()).image),
     async planEdits(changes) {
       const { path, text: before } = await readManifest(unit);
       const text = changes.reduce(withPodFlag, before);

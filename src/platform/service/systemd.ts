@@ -7,6 +7,8 @@ import { command } from '../../util/quote.ts';
 import { readUnit } from '../instances/units.ts';
 import { configFileOf } from '../settings.ts';
 import { createDirectories } from '../start/create-directories.ts';
+import { readEtcdVersion } from '../start/facts.ts';
+import { versionOfImage } from '../start/version.ts';
 import { runCommand } from './run-command.ts';
 import type { EtcdService } from './types.ts';
 import { planUnitEdits } from './unit-edits.ts';
@@ -93,6 +95,10 @@ export function unitService(name: string, environmentFile?: string): EtcdService
       const file = configFileOf(next.settings);
       if (file !== undefined && !next.complete) throw new WardenError('refused', `cannot read ${file}, the configuration file of ${unit}`);
       return next;
+    },
+    async readVersion(signal) {
+      const definition = await readUnit(unit, '/', signal, { isEtcd: true });
+      return definition && (versionOfImage(definition.next.image) ?? readEtcdVersion(definition, signal));
     },
     planEdits: (changes, signal) => planUnitEdits(unit, changes, signal, { environmentFile }),
     createDirectories: (paths, signal) => createDirectories(unit, paths, signal),

@@ -17,6 +17,8 @@ export interface EtcdService {
    * @throws WardenError if there can be no start
    */
   readLaunch(signal: AbortSignal): Promise<Launch>;
+  /** Returns the release of the next start, if it is known. */
+  readVersion?(signal: AbortSignal): Promise<string | undefined>;
   /**
    * Returns the edits that give etcd these settings, after checking that they have this effect. Changes nothing.
    * @throws WardenError `refused`

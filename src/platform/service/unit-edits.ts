@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { readUnit } from '../instances/units.ts';
 import { type SettingsFile, type UsedSettings, variableOf, withConfigFile } from '../settings.ts';
+import { kindOf } from './config-values.ts';
 import { cannotSetError, type FileEdit, isApplied, type SettingChange, withConfigValue, withFlag, withVariable } from './settings-text.ts';
 
 /** The name sorts after the drop-ins that it overrides. */
@@ -40,7 +41,10 @@ export async function planUnitEdits(
     return isSameUnit ? (await readUnit(unit, root, signal, { isEtcd: true, replaced: edited }))?.next : tryUnit(unit, edited, signal);
   };
   let texts = before;
-  for (const change of changes.filter((each) => next === undefined || !isApplied(next, each))) {
+  // In a configuration file, a number in quotes reads like the wanted value, but etcd rejects it.
+  const mayBeMistyped = ({ flag, value }: SettingChange): boolean =>
+    config !== undefined && value !== undefined && kindOf(flag) !== undefined;
+  for (const change of changes.filter((each) => next === undefined || !isApplied(next, each) || mayBeMistyped(each))) {
     const earlier = changes.slice(0, changes.indexOf(change) + 1);
     let found: Texts | undefined;
     for (const { path, text } of candidatesFor(change, { unit, files, environmentFile }, texts)) {

@@ -56,6 +56,7 @@ async function probeBinary(launch: Launch, account: Account | undefined, signal:
     path,
     version: /^etcd Version: (\S+)/m.exec(stdout)?.[1],
     error: isUnusable ? 'EACCES' : account === undefined && typeof code === 'string' ? code : undefined,
+    invalidFlag: /^invalid (?:boolean )?value ".*" for (?:flag )?-([\w-]+): /m.exec(stderr)?.[1],
     unknownFlag: /flag provided but not defined: -(\S+)/.exec(`${stderr}${stdout}`)?.[1],
   };
 }

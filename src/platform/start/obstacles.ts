@@ -114,6 +114,8 @@ function settingObstacles({ label, next, binary, service }: StartFacts): Found[]
       obstacle('binary-unusable', unusable, 'install the etcd binary again', service?.prepares ? 'maybe' : 'start'),
     binary?.unknownFlag !== undefined &&
       obstacle('flag-unknown', `${label} has --${binary.unknownFlag}, which ${binary.path} does not know`, 'remove or rename that flag'),
+    binary?.invalidFlag !== undefined &&
+      obstacle('flag-invalid', `${label} has a value for --${binary.invalidFlag} that ${binary.path} rejects`, 'correct the setting'),
     twice !== undefined &&
       obstacle('flag-conflict', `${label} has both --${twice} and ${variableOf(twice)}, which etcd rejects`, 'remove one of them'),
     ...missing.map(([given, flag]) => obstacle('flag-missing', `${label} has ${given}, but no ${flag}`, `add ${flag} to its settings`)),

@@ -68,6 +68,8 @@ export interface BinaryFacts {
   readonly error: string | undefined;
   /** The first flag in the settings that this release does not have. */
   readonly unknownFlag: string | undefined;
+  /** The first flag whose value it cannot parse. */
+  readonly invalidFlag?: string | undefined;
 }
 
 export interface DirectoryFacts {
@@ -128,6 +130,7 @@ export type StartObstacleCode =
   | 'swap-on'
   | 'binary-unusable'
   | 'flag-unknown'
+  | 'flag-invalid'
   | 'flag-conflict'
   | 'flag-missing'
   | 'disk-not-mounted'

@@ -2,11 +2,11 @@
 import { resolve } from 'node:path';
 import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { releaseOf } from '../../doctor/upgrade/releases.ts';
 import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { hasData } from '../../local-data/data-dir.ts';
 import { exists } from '../../local-data/files.ts';
+import { findOlderBinary } from '../../member/join-check.ts';
 import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
 import { isInOwnNetwork } from '../../platform/instances/endpoints.ts';
@@ -188,7 +188,7 @@ export interface HostCheck {
   readonly joins: boolean;
   /** The size of the new database, if it is known already. */
   readonly databaseBytes?: number | undefined;
-  /** The members that respond, for a member that joins. */
+  /** For a repair: the members that respond. */
   readonly sightings?: readonly Sighting[] | undefined;
   /** The recovery may have moved the old data, and written the new data. */
   readonly isResumed?: boolean;
@@ -232,7 +232,7 @@ export async function checkHost(
       : `${fixes}. If etcd is down for this reason, it may need no recovery: \`etcd-warden doctor\` shows that`;
     throw new WardenError(first.code === 'disk-full' && !joins ? 'disk-full' : 'refused', first.message, { hint });
   }
-  refuseOlderBinary(member, facts.binary?.version, sightings);
+  await refuseOlderBinary(member, sightings, signal);
   // A member that joins is reached at its advertised address, like the one that it joins.
   await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
   const manifests = await Promise.all(pods.map(async (pod) => (await readText((await locateManifest(pod)) ?? '')) ?? ''));
@@ -240,14 +240,10 @@ export async function checkHost(
   return found.map(({ message, hint }) => `${message}: ${hint}`);
 }
 
-/** The cluster version is the oldest release among the members, and etcd exits if that is later than its own. */
-function refuseOlderBinary({ label, localUrl, clientUrl }: LocalMember, version: string | undefined, sightings: readonly Sighting[]): void {
-  const others = sightings.filter(({ endpoint }) => ![localUrl, clientUrl].includes(endpoint));
-  const minors = others.flatMap(({ status }) => releaseOf(status?.version ?? '')?.minor ?? []);
-  const [own, oldest] = [releaseOf(version ?? '')?.minor, Math.min(...minors)];
-  if (own !== undefined && minors.length > 0 && own < oldest)
-    throw refused(
-      `${label} starts etcd ${version}, which cannot join a cluster of etcd 3.${oldest}`,
-      `install etcd 3.${oldest} on this host`,
-    );
+async function refuseOlderBinary(member: LocalMember, sightings: readonly Sighting[], signal: AbortSignal): Promise<void> {
+  const others = sightings.filter(({ endpoint }) => ![member.localUrl, member.clientUrl].includes(endpoint));
+  const reporting = others.flatMap(({ status }) => (status === undefined ? [] : [{ status }]));
+  if (reporting.length === 0) return;
+  const obstacle = await findOlderBinary(serviceOf(member), reporting, signal);
+  if (obstacle !== undefined) throw refused(obstacle.message, obstacle.hint);
 }

@@ -1,0 +1,28 @@
+/** Reads a few pages of a member's database. etcd may be running. */
+import { join } from 'node:path';
+import { withFile } from '../archive/file-access.ts';
+import { openBolt } from '../boltdb/bolt.ts';
+import { readHead, releaseOf } from '../mvcc/head.ts';
+import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
+import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+
+const DISK_TIMEOUT_MS = 4_000;
+
+export interface DatabaseFacts {
+  readonly members: readonly StoredMember[];
+  /** The newest etcd release that has run on the data. */
+  readonly release: string;
+  /** The size that counts toward the quota. */
+  readonly bytes: number;
+}
+
+/** @returns undefined if the database cannot be read */
+export function readDatabaseFacts(dataDir: string, signal: AbortSignal): Promise<DatabaseFacts | undefined> {
+  const read = (): Promise<DatabaseFacts> =>
+    withFile(join(dataDir, 'member/snap/db'), async (file) => {
+      const db = await openBolt(file, signal);
+      const { members } = await readStoredMembers(db, signal);
+      return { members, release: releaseOf(await readHead(db, signal)), bytes: db.length };
+    });
+  return withDiskTimeout(dataDir, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
+}
