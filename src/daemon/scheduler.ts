@@ -1,7 +1,8 @@
 /** Drives all configured clusters: it calls each controller's `tick` whenever work may be due. */
 import { createHash } from 'node:crypto';
 import { packConfig } from '../config/pack.ts';
-import type { ClusterConfig, Config } from '../config/types.ts';
+import { storeLocationsOf } from '../config/store-locations.ts';
+import type { Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
@@ -161,15 +162,4 @@ function settingsOf(name: string, config: Config): string {
   return createHash('sha256')
     .update(packConfig(configurationFor(name, config)))
     .digest('hex');
-}
-
-/** Changes when a store of the cluster is added, removed or moved, and when backups are switched on or off. */
-function storeLocationsOf({ backup }: ClusterConfig, stores: Config['stores']): string {
-  if (!backup.enabled) return 'off';
-  return JSON.stringify(
-    backup.stores.toSorted().map((name) => {
-      const { type, path, bucket, container, prefix, endpoint } = { ...stores[name] } as Readonly<Record<string, unknown>>;
-      return [name, type, path, bucket, container, prefix, endpoint];
-    }),
-  );
 }

@@ -67,6 +67,11 @@ export const METRICS = {
     ['cluster', 'outcome'],
     'outcome: started, caught_up, skipped (the previous backup was still running), missed (no daemon was running), standby (another daemon was active)',
   ),
+  etcd_warden_backup_repairs_total: counter(
+    'Backups started outside the schedule, because the stored ones no longer protected the cluster.',
+    ['cluster', 'reason'],
+    'reason: no-backup, too-old, newest-lost, copy-failed, changes-broken',
+  ),
   etcd_warden_backup_copies_missing: gauge('Number of backups that are missing or incomplete in the store.', CLUSTER_STORE),
   etcd_warden_backup_stores_deferred_total: counter(
     'Backups that did not wait for a slow store; the daemon copies them to that store later.',

@@ -89,6 +89,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdWardenGone: { fires: { 'up{job="etcd-warden"}': `0${LONG}` }, quiet: { 'etcd_warden_build_info{version="1"}': `1${LONG}` } },
   EtcdWardenBackupTooOld: { fires: { [AGE]: `7200${LONG}`, [LAST]: `0${LONG}` }, quiet: { [AGE]: `7200${LONG}`, [LAST]: '0+60x4500' } },
   EtcdWardenNoBackup: { fires: { [AGE]: `7200${LONG}` }, quiet: { [AGE]: `7200${LONG}`, [LAST]: '0+60x4500' } },
+  EtcdWardenBackupsLost: { at: '0m', ...gauge('etcd_warden_finding', `${C},code="backups-lost",verdict="warn"`, 1, 0) },
+  EtcdWardenNoQuorum: gauge('etcd_warden_finding', `${C},code="no-quorum",verdict="bad"`, 1, 0),
   EtcdWardenBackupsFail: gauge('etcd_warden_backup_consecutive_failures', C, 3, 2),
   EtcdWardenBackupUnproved: {
     at: '60h',

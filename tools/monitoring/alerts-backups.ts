@@ -1,4 +1,5 @@
 /** Defines the backup alerts. */
+import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
 import type { AlertGroup } from './types.ts';
 
 /** Several daemons may export metrics for the same cluster. This takes the maximum over the daemons that are currently active for it. */
@@ -6,8 +7,16 @@ export function maxOverActiveDaemons(series: string, by = 'cluster'): string {
   return `max by (${by}) (${series} and on (cluster, instance) etcd_warden_leader == 1)`;
 }
 
+/** Has a series for each cluster whose active daemon reports the finding. */
+export function reported(code: FindingCode): string {
+  return `${maxOverActiveDaemons(`etcd_warden_finding{code="${code}"}`)} == 1`;
+}
+
 const TWO_DAYS_S = 2 * 86_400;
 const LAST_SUCCESS_TIME = 'max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""})';
+/** A standby or a watcher may still export a backup that the active daemon has found to be lost. */
+const ACTIVE_SUCCESS_TIME =
+  'min by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""} and on (cluster, instance) etcd_warden_finding{code="too-old"} == 1 and on (cluster, instance) etcd_warden_leader == 1)';
 const LAST_PROVED_TIME = maxOverActiveDaemons('etcd_warden_backup_last_proved_timestamp_seconds');
 
 export const BACKUP_ALERTS: AlertGroup = {
@@ -28,7 +37,7 @@ export const BACKUP_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenBackupTooOld',
       finding: 'too-old',
-      expr: `time() - ${LAST_SUCCESS_TIME} > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds)`,
+      expr: `time() - ${LAST_SUCCESS_TIME} > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds) or time() - ${ACTIVE_SUCCESS_TIME}`,
       after: '5m',
       severity: 'critical',
       summary: 'The newest complete backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old',
@@ -43,6 +52,15 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: 'There is no complete backup of {{ $labels.cluster }}',
       check: 'The daemon log, and `etcd-warden list`.',
+    },
+    {
+      name: 'EtcdWardenBackupsLost',
+      finding: 'backups-lost',
+      // The daemon that found the loss may have become a standby since.
+      expr: 'max by (cluster) (etcd_warden_finding{code="backups-lost"}) == 1',
+      severity: 'warning',
+      summary: 'Stored backups or changes of {{ $labels.cluster }} were deleted or damaged',
+      check: "`etcd-warden status` on the daemon's host shows what was lost, and what can be restored now.",
     },
     {
       name: 'EtcdWardenBackupsFail',
@@ -190,7 +208,7 @@ export const BACKUP_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenSchedulerStuck',
       finding: 'scheduler-stuck',
-      expr: 'time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300',
+      expr: 'time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300 or ignoring (code, verdict) etcd_warden_finding{code="scheduler-stuck"} == 1',
       after: '5m',
       severity: 'critical',
       summary: 'The etcd-warden scheduler has stopped',

@@ -5,7 +5,7 @@ import { FINDINGS, type FindingCode } from '../../src/telemetry/findings/finding
 import { LEADERSHIP_FINDINGS } from '../../src/telemetry/findings/leadership.ts';
 import { MEMBER_FINDINGS } from '../../src/telemetry/findings/members.ts';
 import { QUOTA_FINDINGS } from '../../src/telemetry/findings/quota.ts';
-import { maxOverActiveDaemons } from './alerts-backups.ts';
+import { reported } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';
 import { RECOVERY_FINDINGS } from '../../src/telemetry/findings/recovery.ts';
 
@@ -77,6 +77,9 @@ const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   'stored-members-differ',
 ];
 
+/** These findings are about a daemon, not about one of its clusters. */
+const PROCESS_FINDINGS: readonly FindingCode[] = ['store-hangs', 'clock-not-set', 'stopping'];
+
 function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>): Code[] {
   return Object.keys(topic) as Code[];
 }
@@ -85,7 +88,11 @@ function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
   const known = new Set([...others, ...METRIC_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
   const alerts = SCHEDULED_FINDINGS.filter((code) => !known.has(code)).map(alertOn);
-  return { name: 'etcd-warden-doctor', title: 'Doctor findings', alerts: [...METRIC_ALERTS, ...alerts] };
+  return {
+    name: 'etcd-warden-doctor',
+    title: 'Doctor findings',
+    alerts: [...METRIC_ALERTS, ...alerts, ...PROCESS_FINDINGS.map(alertOnProcess)],
+  };
 }
 
 function alertOn(code: FindingCode): Alert {
@@ -93,9 +100,17 @@ function alertOn(code: FindingCode): Alert {
   return {
     name: `EtcdDoctor${code.replaceAll(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase())}`,
     finding: code,
-    expr: `${maxOverActiveDaemons(`etcd_warden_finding{code="${code}"}`)} == 1`,
+    expr: reported(code),
     ...(urgent === true ? {} : { after: verdict === 'bad' ? '5m' : '1h' }),
     severity: verdict === 'bad' ? 'critical' : 'warning',
     summary: `{{ $labels.cluster }}: ${title}`,
+  };
+}
+
+function alertOnProcess(code: FindingCode): Alert {
+  return {
+    ...alertOn(code),
+    expr: `max by (instance) (etcd_warden_finding{code="${code}"}) == 1`,
+    summary: `etcd-warden on {{ $labels.instance }}: ${FINDINGS[code].title}`,
   };
 }

@@ -1,12 +1,22 @@
 /** Defines the alerts on maintenance and on the state of etcd. */
 import { EXPECTED_REFUSALS } from '../../src/telemetry/thresholds.ts';
-import { maxOverActiveDaemons } from './alerts-backups.ts';
+import { maxOverActiveDaemons, reported } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
 
 export const MAINTENANCE_ALERTS: AlertGroup = {
   name: 'etcd-warden-maintenance',
   title: 'Maintenance',
   alerts: [
+    {
+      name: 'EtcdWardenNoQuorum',
+      finding: 'no-quorum',
+      // The alerts on etcd's own metrics are silent if etcd is not scraped, or if only the daemon cannot reach it.
+      expr: reported('no-quorum'),
+      after: '5m',
+      severity: 'critical',
+      summary: '{{ $labels.cluster }} has no quorum, or etcd-warden cannot reach it',
+      check: "`etcd-warden doctor` on the daemon's host, and on the host of a member.",
+    },
     {
       name: 'EtcdNoSpace',
       finding: 'no-space',

@@ -1,6 +1,6 @@
 /** Writes deploy/prometheus/etcd-warden.rules.yaml and docs/alerts.md. */
 import { stringify } from 'yaml';
-import { BACKUP_ALERTS } from './alerts-backups.ts';
+import { BACKUP_ALERTS, reported } from './alerts-backups.ts';
 import { FINDINGS } from '../../src/telemetry/findings/findings.ts';
 import { withDocLinks, sentence } from './findings-page.ts';
 import { doctorAlerts } from './alerts-doctor.ts';
@@ -8,7 +8,20 @@ import { ETCD_ALERTS } from './alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from './alerts-maintenance.ts';
 import type { Alert, AlertGroup } from './types.ts';
 
-const GROUPS: readonly AlertGroup[] = [BACKUP_ALERTS, MAINTENANCE_ALERTS, ETCD_ALERTS];
+const GROUPS: readonly AlertGroup[] = [followingReadiness(BACKUP_ALERTS), followingReadiness(MAINTENANCE_ALERTS), ETCD_ALERTS];
+
+/**
+ * An alert on a gauge has more labels, and also works with `--metrics-file`. If its finding makes the daemon unready,
+ * the finding alone fires it too, so that the alert cannot disagree with /readyz.
+ */
+function followingReadiness(group: AlertGroup): AlertGroup {
+  const alerts = group.alerts.map((alert) => {
+    if (!('finding' in alert) || FINDINGS[alert.finding].unready !== true) return alert;
+    const usesFinding = alert.expr.includes('etcd_warden_finding');
+    return usesFinding ? alert : { ...alert, expr: `${alert.expr} or on (cluster) ${reported(alert.finding)}` };
+  });
+  return { ...group, alerts };
+}
 
 export const ALERT_GROUPS: readonly AlertGroup[] = [...GROUPS, doctorAlerts(GROUPS.flatMap(({ alerts }) => alerts))];
 

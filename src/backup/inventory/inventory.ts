@@ -1,13 +1,12 @@
-/** Takes the inventory of a cluster's backups for the daemon. Runs as a job, because the daemon itself opens no store. */
+/** The inventory of a cluster's backups: the plain facts from which their health is assessed. */
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
 import { generationFor, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
-import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
-import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, readChangesAndBases } from '../../changes/cluster-changes.ts';
+import type { ClusterChanges } from '../../changes/cluster-changes.ts';
+import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import { type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
 import { promisedWindow } from '../../changes/store-bases.ts';
 import { runGaps } from '../../config/formats/cron.ts';
@@ -18,10 +17,11 @@ import { type FilesGap, filesGapOf } from '../../format/files-gap.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
-import type { Store } from '../../store/types.ts';
 import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
 import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';
+import { breakBefore, type ChangeLogBreak, newestChangeOf } from './change-log.ts';
+import type { StoreLoss } from './losses.ts';
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { type BackupLimit, limitsOf } from './limits.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
@@ -37,6 +37,18 @@ export interface BackupInventory {
   readonly newest: InventoryBackup | undefined;
   /** The newest backup that is verified on all of its stores. */
   readonly newestComplete: InventoryBackup | undefined;
+  /** The newest backup that is verified on at least one store. */
+  readonly newestVerified?: InventoryBackup | undefined;
+  /** The ID of the last backup that was taken, if no store has intact data of it. */
+  readonly damagedNewest?: string | undefined;
+  /** Set if the newest changes that reached a store can no longer be restored. */
+  readonly changeLogBreak?: ChangeLogBreak | undefined;
+  /** The history that the running cluster should continue. Absent without backups. */
+  readonly lineage?: string | undefined;
+  /** What the stores have lost recently, oldest first. */
+  readonly losses?: readonly StoreLoss[];
+  /** The stores that are directories. Each host may have its own under the same name. */
+  readonly directories?: readonly string[];
   /** The ID of the newest backup that stored an encryption configuration with all keys that its data needed. */
   readonly readable?: string | undefined;
   /** Absent if there are none. */
@@ -105,32 +117,6 @@ export interface InventoryBackup {
   readonly filesGap?: FilesGap;
 }
 
-/**
- * @param graceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores
- * @param clusterId the running cluster, if it took part in a recovery
- */
-export async function takeInventory(
-  stores: readonly Store[],
-  cluster: ClusterConfig,
-  context: Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>,
-  graceMs?: number,
-  clusterId?: string,
-): Promise<BackupInventory> {
-  const { config, now } = context;
-  const listed = await readTrustedCatalog(stores, cluster.name, context, {
-    cache: catalogCache(config),
-    timeoutMs: graceMs === undefined ? undefined : () => graceMs,
-  });
-  const { catalog, changes } =
-    cluster.changes.keepMs === undefined ? { catalog: listed } : await readChangesAndBases(stores, listed, context);
-  const names = stores.map(({ name }) => name);
-  const { retention: policy, backup } = cluster;
-  const verification = verificationPolicy(cluster, now());
-  const maxAgeMs = maxAgeFor(backup, catalog.backups);
-  const { limits } = await reviewLimits(catalog, cluster, context);
-  return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes, limits, clusterId });
-}
-
 /** Adds the limits that only the cluster's settings and the files of this host show. */
 export async function reviewLimits(
   { backups }: Catalog,
@@ -160,12 +146,23 @@ interface InventoryOptions {
   readonly changes?: ClusterChanges | undefined;
   /** The running cluster, if it is known. */
   readonly clusterId?: string | undefined;
+  /** The newest change that was uploaded or listed before. */
+  readonly newestChange?: StoredChange | undefined;
 }
 
 export function inventoryOf(
   catalog: Catalog,
   stores: readonly string[],
-  { policy, maxAgeMs, verification, now, changes, clusterId, limits = limitsOf(catalog.backups, undefined) }: InventoryOptions,
+  {
+    policy,
+    maxAgeMs,
+    verification,
+    now,
+    changes,
+    clusterId,
+    newestChange,
+    limits = limitsOf(catalog.backups, undefined),
+  }: InventoryOptions,
 ): BackupInventory {
   const { backups, unreachable } = catalog;
   const own = backupsOfCluster(catalog, clusterId);
@@ -180,6 +177,7 @@ export function inventoryOf(
         (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isVerified(backup, name),
       ),
   );
+  const newestVerified = own.findLast(({ copies }) => copies.some(({ verified }) => verified));
   const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
   const unsigned = unsignedBackups(catalog);
@@ -189,6 +187,10 @@ export function inventoryOf(
     backups: { complete: count('complete'), partial: count('partial'), damaged: count('damaged') },
     newest: newest && inventoryBackupOf(newest),
     newestComplete: newestComplete && inventoryBackupOf(newestComplete),
+    newestVerified: newestVerified && inventoryBackupOf(newestVerified),
+    damagedNewest: damagedNewestOf(own, catalog),
+    changeLogBreak: changes && changeLogBreakOf(catalog, changes, generation?.lineage, newestChange),
+    lineage: generation?.lineage,
     readable: newestReadable(own),
     ...(limits.length === 0 ? {} : { limits }),
     doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
@@ -228,6 +230,22 @@ export function inventoryOf(
     unaccepted:
       generation === undefined || generation.accepted ? undefined : { lineage: generation.lineage, clusterId: generation.clusterId },
   };
+}
+
+/** A store that was not listed may have an intact copy. */
+function damagedNewestOf(own: readonly Backup[], { unreachable }: Catalog): string | undefined {
+  const last = own.at(-1);
+  return last?.state === 'damaged' && last.suspect === undefined && unreachable.length === 0 ? last.id : undefined;
+}
+
+function changeLogBreakOf(
+  catalog: Catalog,
+  changes: ClusterChanges,
+  lineage: string | undefined,
+  known: StoredChange | undefined,
+): ChangeLogBreak | undefined {
+  const newest = newestChangeOf(catalog, changes, lineage, known === undefined ? [] : [known]);
+  return newest && breakBefore(newest, catalog, changes);
 }
 
 function historyOf(

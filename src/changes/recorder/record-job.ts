@@ -375,10 +375,12 @@ class RecordJob {
     const { spool, syncedMs, failure } = this.#recorder ?? {};
     const { need, recorded = 0n } = this.#state ?? {};
     this.#storedMs = spool?.storedMs ?? this.#storedMs;
+    const { lastUploaded } = this.#uploads;
     const changes: RecordingReport = {
       revision: String(spool?.taken ?? recorded),
       recordedMs: syncedMs,
       storedMs: this.#storedMs,
+      uploaded: lastUploaded && { lineage: lastUploaded.lineage, revision: String(lastUploaded.last) },
       waitingBytes: spool?.bytes ?? this.#uploads.bytes,
       need: need && { reason: need.reason, sinceMs: need.sinceMs },
       broken: this.#breaks,

@@ -16,6 +16,13 @@ export const BREAK_REASONS = [
 
 export type BreakReason = (typeof BREAK_REASONS)[number];
 
+/** The last change of a segment that has reached a store. */
+export interface StoredChange {
+  readonly lineage: string;
+  readonly revision: string;
+  readonly storedMs: number;
+}
+
 export interface RecordingReport {
   /** The last recorded revision. */
   readonly revision: string;
@@ -23,6 +30,8 @@ export interface RecordingReport {
   readonly recordedMs: number | undefined;
   /** All changes up to this time are in a store. */
   readonly storedMs: number | undefined;
+  /** The newest change that this job has uploaded. */
+  readonly uploaded?: Omit<StoredChange, 'storedMs'> | undefined;
   /** Bytes waiting in the local directory. */
   readonly waitingBytes: number;
   /** Why a full backup is needed now. */

@@ -48,6 +48,7 @@ export class Uploads {
   /** Encoded segments by file name, oldest first. */
   readonly #queue = new Map<string, QueuedSegment>();
   #bytes = 0;
+  #lastUploaded: Segment | undefined;
   readonly #sending = new Map<Store, Promise<void>>();
   /** Stores whose last upload failed. */
   readonly #failing = new Map<Store, Error>();
@@ -74,6 +75,11 @@ export class Uploads {
     const count = this.#options.stores.length;
     const missing = [...this.#queue.values()].filter(({ stores }) => stores.size === count).map(({ segment }) => segment.first);
     return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
+  }
+
+  /** The last segment that reached its first store. */
+  get lastUploaded(): Segment | undefined {
+    return this.#lastUploaded;
   }
 
   /** Why uploads to a store are failing. */
@@ -196,6 +202,7 @@ export class Uploads {
           async () => putOnce(store, segment.key, await readFile(path), signal),
           signal,
         );
+        if (stores.size === this.#options.stores.length) this.#lastUploaded = segment;
         stores.delete(store);
         if (stores.size === 0) {
           await unlink(path);

@@ -7,7 +7,7 @@ import type { Text } from './text.ts';
 
 const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
   'other-history': 'the cluster was restored or replaced',
-  compacted: 'etcd compacted these changes before they were recorded',
+  compacted: 'etcd compacted these changes before they were recorded, or their segment was lost',
 };
 
 /** Prints nothing without a change log. */

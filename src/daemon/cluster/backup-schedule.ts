@@ -68,6 +68,7 @@ export class BackupSchedule {
   readonly #heartbeatTimeout = new AbortController();
   /** Aborted by a reload. */
   #reloaded = new AbortController();
+  #lastSuccessMs: number | undefined;
   #failures = 0;
   #lastError: Failure | undefined;
 
@@ -152,6 +153,21 @@ export class BackupSchedule {
     this.backupNow();
     await this.#active?.error;
     await this.#heartbeat;
+  }
+
+  /** Whether a backup is running, or is waiting for its jitter or its retry. */
+  get isBusy(): boolean {
+    const isPending = this.#slots !== undefined && this.#state.pending !== undefined;
+    return this.#active !== undefined || this.#run !== undefined || isPending;
+  }
+
+  /** When a backup was last due. Undefined without a schedule. */
+  get lastSlotMs(): number | undefined {
+    return this.#slots === undefined ? undefined : this.#state.lastDueMs;
+  }
+
+  get lastSuccessMs(): number | undefined {
+    return this.#lastSuccessMs;
   }
 
   status(): ScheduleStatus {
@@ -271,6 +287,7 @@ export class BackupSchedule {
     if (!(result instanceof WardenError)) {
       this.#failures = 0;
       this.#lastError = undefined;
+      this.#lastSuccessMs = clock.now();
       recordBackup(metrics, cluster, result);
       this.#handleSuccess(result);
       return undefined;

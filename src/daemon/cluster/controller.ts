@@ -18,6 +18,7 @@ import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-sched
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
 import { RecorderSupervisor, type RecordingStatus } from './recorder-supervisor.ts';
+import { Repair } from './repair.ts';
 import { drillStateFile, slotStateFile } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
@@ -61,6 +62,7 @@ export class ClusterController {
   readonly #stopping = new AbortController();
   readonly #postBackupTasks: PostBackupTasks;
   readonly #schedule: BackupSchedule;
+  readonly #repair: Repair;
   readonly #verification: VerificationSchedule;
   readonly #drills: DrillSchedule;
   readonly #recording: RecorderSupervisor;
@@ -81,13 +83,19 @@ export class ClusterController {
     const context: ClusterContext = { ...ports, leadership: () => this.#leadership, stopping: this.#stopping.signal };
     this.#ports = ports;
     this.#config = config;
-    this.#postBackupTasks = new PostBackupTasks(config, context, () => this.#succession.relatedClusterId);
+    this.#postBackupTasks = new PostBackupTasks(
+      config,
+      context,
+      () => this.#succession.relatedClusterId,
+      () => this.#recording.uploaded,
+    );
     this.#schedule = new BackupSchedule(config, {
       ...context,
       postBackupTasks: this.#postBackupTasks,
       stateFile: slotStateFile(stateDir, name),
       onNoSpace: () => void this.observe(),
     });
+    this.#repair = new Repair(config, { ...context, postBackupTasks: this.#postBackupTasks, schedule: this.#schedule });
     this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
     this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name) });
     this.#recording = new RecorderSupervisor(config, context, {
@@ -153,6 +161,7 @@ export class ClusterController {
     const parts = [
       this.#schedule,
       this.#postBackupTasks,
+      this.#repair,
       this.#verification,
       this.#drills,
       this.#maintenance,
@@ -183,6 +192,7 @@ export class ClusterController {
     const parts: Readonly<Record<string, () => number>> = {
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
+      repair: () => this.#repair.tick(nowMs),
       protection: () => {
         this.#protection.tick(this.status(), nowMs);
         return Infinity;
@@ -193,7 +203,10 @@ export class ClusterController {
       },
       verification: () => this.#verification.tick(nowMs, stored().inventory),
       drills: () => this.#drills.tick(nowMs, stored().inventory),
-      recording: () => this.#recording.tick(nowMs),
+      recording: () => {
+        this.#recording.followLineage(stored().inventory?.lineage);
+        return this.#recording.tick(nowMs);
+      },
       maintenance: () => this.#maintenance.tick(nowMs),
       examinations: () => this.#doctorRuns.tick(nowMs, stored()),
     };

@@ -13,6 +13,12 @@ import type { InventoryBackup, BackupInventory } from '../../backup/inventory/in
 /** The metrics that a cluster has only while its backups are enabled. */
 export const BACKUP_METRICS = /^etcd_warden_(backup|proof|members_disagree|generation|disk_full|store_|verif|drill|retention|changes_)/;
 
+/** The gauges that describe the contents of the stores. They do not apply to other stores. */
+export const INVENTORY_METRICS =
+  /^etcd_warden_(backup_last_|backup_copies_missing|verify_|changes_window_|store_reachable|store_oldest_|store_backups(_bytes|_waiting)?$)/;
+const NEWEST_BACKUP_METRICS = /^etcd_warden_backup_(bytes|last_revision|suspect)$/;
+const WINDOW_METRICS = /^etcd_warden_changes_window_/;
+
 /** Prometheus cannot see the first increase of a counter that did not exist before. */
 export function initCounters(metrics: Metrics, { name: cluster, backup }: ClusterConfig): void {
   const outcomes = (...names: readonly string[]): { cluster: string; outcome: string }[] => names.map((outcome) => ({ cluster, outcome }));
@@ -100,8 +106,7 @@ export function recordPrune(metrics: Metrics, cluster: string, lines: readonly P
 /** @param newestCompleteMs comes from an earlier inventory if a store could not be listed this time */
 export function recordInventory(metrics: Metrics, cluster: string, inventory: BackupInventory, newestCompleteMs: number | undefined): void {
   const { backups, stores, verification, newest, proof, unaccepted } = inventory;
-  if (newestCompleteMs !== undefined)
-    metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster, store: '' }, newestCompleteMs / 1000);
+  recordLastSuccess(metrics, { cluster, store: '' }, newestCompleteMs);
   for (const state of ['complete', 'partial', 'damaged'] as const) metrics.set('etcd_warden_backups', { cluster, state }, backups[state]);
   for (const { store, newestVerifiedMs, missing, error, backups: count = 0, bytes = 0, waiting = 0, oldestMs } of stores) {
     metrics.set('etcd_warden_store_reachable', { cluster, store }, error === undefined ? 1 : 0);
@@ -114,8 +119,7 @@ export function recordInventory(metrics: Metrics, cluster: string, inventory: Ba
     metrics.set('etcd_warden_store_backups_waiting', { cluster, store }, waiting);
     if (oldestMs === undefined) metrics.remove('etcd_warden_store_oldest_backup_timestamp_seconds', { cluster, store });
     else metrics.set('etcd_warden_store_oldest_backup_timestamp_seconds', { cluster, store }, oldestMs / 1000);
-    if (newestVerifiedMs !== undefined)
-      metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster, store }, newestVerifiedMs / 1000);
+    recordLastSuccess(metrics, { cluster, store }, newestVerifiedMs);
   }
   for (const { store, level, atMs } of verification.sound)
     metrics.set('etcd_warden_verify_last_success_timestamp_seconds', { cluster, store, level }, atMs / 1000);
@@ -124,11 +128,23 @@ export function recordInventory(metrics: Metrics, cluster: string, inventory: Ba
     metrics.set('etcd_warden_backup_last_proved_timestamp_seconds', { cluster }, proof.newestProvedMs / 1000);
   metrics.set('etcd_warden_proofs_wanting', { cluster }, proof.wanting.length);
   recordDisagreement(metrics, cluster, proof.disagreement !== undefined);
-  if (inventory.window !== undefined) {
+  if (inventory.window === undefined) metrics.forgetCluster(cluster, WINDOW_METRICS);
+  else {
     metrics.set('etcd_warden_changes_window_start_timestamp_seconds', { cluster }, Date.parse(inventory.window.first.time) / 1000);
     metrics.set('etcd_warden_changes_window_gaps', { cluster }, inventory.window.gaps.length);
   }
   if (newest !== undefined) recordNewest(metrics, cluster, newest);
+  else if (newestCompleteMs === undefined) metrics.forgetCluster(cluster, NEWEST_BACKUP_METRICS);
+}
+
+/** The time of a deleted backup would keep the alerts silent. */
+function recordLastSuccess(
+  metrics: Metrics,
+  labels: { readonly cluster: string; readonly store: string },
+  timeMs: number | undefined,
+): void {
+  if (timeMs === undefined) metrics.remove('etcd_warden_backup_last_success_timestamp_seconds', labels);
+  else metrics.set('etcd_warden_backup_last_success_timestamp_seconds', labels, timeMs / 1000);
 }
 
 /** The parts of a maintenance round that the daemon needs for its status, metrics and scheduling. */

@@ -4,14 +4,16 @@
  * next run.
  */
 import type { BackupResult } from '../../backup/backup.ts';
+import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/time-window.ts';
-import { asError, ERRORS, WardenError } from '../../errors.ts';
+import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
+import { timeOfId } from '../../format/ids.ts';
 import type { StoreNote } from '../../store/types.ts';
 import type { ClusterContext } from './context.ts';
 import type { JobRequest, JobResult, JobKind } from '../jobs/registry.ts';
 import { isActive } from './leader-election.ts';
-import { recordDeferredProofs, recordPrune, recordInventory } from './job-metrics.ts';
+import { INVENTORY_METRICS, recordDeferredProofs, recordPrune, recordInventory } from './job-metrics.ts';
 import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
 
 /** What the daemon knows about the backups in the stores. */
@@ -29,6 +31,8 @@ export interface StoredBackups {
 const INTERVAL_MS = 60 * 60_000;
 /** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
 const MISSING_STORE_INTERVAL_MS = 60_000;
+/** A store that responds again gets its missing copies within this time. */
+const UNREACHABLE_STORE_INTERVAL_MS = 5 * 60_000;
 /** How many inventories a standby takes per `maxAge`, so that the active daemon's backups do not appear too old. */
 const STANDBY_INVENTORIES_PER_MAX_AGE = 4;
 const MIN_INTERVAL_MS = 10_000;
@@ -50,6 +54,7 @@ const NOTHING_STORED: StoredBackups = {
 export class PostBackupTasks {
   readonly #context: ClusterContext;
   readonly #relatedClusterId: () => string | undefined;
+  readonly #uploaded: () => StoredChange | undefined;
   #config: ClusterConfig;
   #stored = NOTHING_STORED;
   #running: Promise<void> | undefined;
@@ -60,6 +65,8 @@ export class PostBackupTasks {
   /** Joining change log segments also runs concurrently. */
   #joins: Promise<unknown> | undefined;
   #inventoryDue = true;
+  /** A backup has ended since the last inventory started. */
+  #isInventoryOutdated = false;
   #pruneDue = false;
   #indexDue = true;
   /** Change log segments may be waiting on this host. */
@@ -75,8 +82,17 @@ export class PostBackupTasks {
   /** Notes about stores that have already been logged. */
   readonly #logged = new Set<string>();
 
-  /** @param relatedClusterId returns the ID of the running cluster, if it took part in a recovery */
-  constructor(config: ClusterConfig, context: ClusterContext, relatedClusterId: () => string | undefined = () => undefined) {
+  /**
+   * @param relatedClusterId returns the ID of the running cluster, if it took part in a recovery
+   * @param uploaded returns the newest change that the recorder has uploaded
+   */
+  constructor(
+    config: ClusterConfig,
+    context: ClusterContext,
+    relatedClusterId: () => string | undefined = () => undefined,
+    uploaded: () => StoredChange | undefined = () => undefined,
+  ) {
+    this.#uploaded = uploaded;
     this.#relatedClusterId = relatedClusterId;
     this.#config = config;
     this.#context = context;
@@ -95,9 +111,19 @@ export class PostBackupTasks {
     return this.#inventoryDue;
   }
 
+  /** Whether the inventory includes all backups that this daemon knows of. */
+  get isInventoryCurrent(): boolean {
+    return !this.#inventoryDue && !this.#isInventoryOutdated;
+  }
+
+  get isBusy(): boolean {
+    return this.#running !== undefined || this.#copies !== undefined;
+  }
+
   /** Discards what is known after the stores have changed. The new stores may be empty. */
   reset(): void {
     this.#stored = NOTHING_STORED;
+    this.#context.metrics.forgetCluster(this.#config.name, INVENTORY_METRICS);
     this.#inventoryDue = true;
     this.start();
   }
@@ -110,6 +136,7 @@ export class PostBackupTasks {
 
   /** Adds a backup that is not in an inventory yet. */
   backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: InventoryBackup): void {
+    this.#isInventoryOutdated = true;
     this.#pruneDue = true;
     this.#indexDue = true;
     const before = this.#stored;
@@ -155,6 +182,8 @@ export class PostBackupTasks {
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a post-backup task'))
       .finally(() => {
         this.#running = undefined;
+        // A request may have arrived after the loop had ended.
+        if (this.#rerunRequested) this.start();
         wake();
       });
   }
@@ -170,8 +199,10 @@ export class PostBackupTasks {
 
   #intervalMs(): number {
     if (this.#stored.inventory?.stores.some(({ error }) => error?.code === 'store-missing') === true) return MISSING_STORE_INTERVAL_MS;
-    if (isActive(this.#context.leadership())) return INTERVAL_MS;
-    return Math.min(INTERVAL_MS, Math.max(MIN_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
+    const isUnreachable = this.#stored.inventory?.stores.some(({ error }) => error !== undefined) === true;
+    const intervalMs = isUnreachable ? UNREACHABLE_STORE_INTERVAL_MS : INTERVAL_MS;
+    if (isActive(this.#context.leadership())) return intervalMs;
+    return Math.min(intervalMs, Math.max(MIN_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
   }
 
   /** Whether the proof window has opened since the last run while backups are waiting for a proof. */
@@ -231,6 +262,7 @@ export class PostBackupTasks {
     const { queue, logger, metrics } = this.#context;
     const result = await queue.submit<V>(job).done;
     if (!(result instanceof WardenError)) return result;
+    if (job.kind === 'survey' && result.code !== 'interrupted') this.#markStoresUnlisted(result);
     if (job.kind === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
     if (result.code !== 'interrupted')
       logger.warn({ verb: job.kind, error: result }, 'a post-backup task failed; the daemon will retry it');
@@ -244,10 +276,12 @@ export class PostBackupTasks {
   async #takeInventory(graceMs?: number): Promise<boolean> {
     const cluster = this.#config.name;
     const clusterId = this.#relatedClusterId();
+    const uploaded = this.#uploaded();
     const request = {
       cluster,
       ...(graceMs === undefined ? {} : { graceMs }),
       ...(clusterId === undefined ? {} : { clusterId }),
+      ...(uploaded === undefined ? {} : { uploaded }),
     };
     const newestBefore = this.#stored.newest;
     const listed = await this.#run({ kind: 'survey', request });
@@ -257,23 +291,40 @@ export class PostBackupTasks {
     const isOutdated = this.#stored.newest !== newestBefore;
     if (listed !== undefined && isOutdated && this.#inventoryDue) return this.#takeInventory(graceMs);
     // The schedule continues even if the inventory failed: one backup too many is better than none.
-    if (this.#inventoryDue) this.#context.wake();
+    this.#context.wake();
     this.#inventoryDue = false;
     if (listed === undefined) return true;
+    this.#isInventoryOutdated = isOutdated;
+    this.#applyInventory(listed);
+    return !listed.stores.some(({ error }) => error?.code === 'store-slow');
+  }
+
+  #applyInventory(listed: BackupInventory): void {
     const disagreement = listed.proof.disagreement ?? this.#laterDisagreement;
     const inventory = { ...listed, proof: { ...listed.proof, disagreement } };
-    const { newest, newestComplete } = this.#stored;
-    // Copies in a store that could not be listed still exist.
-    const isPartial = isOutdated || inventory.stores.some(({ error }) => error !== undefined);
+    const isPartial = inventory.stores.some(({ error }) => error !== undefined);
+    const stillKnown = (backup: InventoryBackup | undefined): InventoryBackup | undefined => {
+      if (this.#isInventoryOutdated) return backup;
+      // Copies in a store that could not be listed still exist.
+      return isPartial ? withoutLost(backup, inventory) : undefined;
+    };
     this.#stored = {
       inventory,
-      newest: isPartial ? newer(newest, inventory.newest) : inventory.newest,
-      newestComplete: isPartial ? newer(newestComplete, inventory.newestComplete) : inventory.newestComplete,
+      newest: newer(stillKnown(this.#stored.newest), inventory.newest),
+      newestComplete: newer(stillKnown(this.#stored.newestComplete), inventory.newestComplete),
       unaccepted: inventory.unaccepted,
       disagreement,
     };
-    recordInventory(this.#context.metrics, cluster, inventory, this.#stored.newestComplete?.timeMs);
-    return !inventory.stores.some(({ error }) => error?.code === 'store-slow');
+    recordInventory(this.#context.metrics, this.#config.name, inventory, this.#stored.newestComplete?.timeMs);
+  }
+
+  /** The whole job has failed, for example for lack of credentials. The last inventory must not pass for a current one. */
+  #markStoresUnlisted(error: WardenError): void {
+    const before = this.#stored.inventory;
+    if (before === undefined) return;
+    const stores = before.stores.map((store) => ({ ...store, missing: 0, error: store.error ?? errorDetails(error) }));
+    this.#stored = { ...this.#stored, inventory: { ...before, stores } };
+    for (const { store } of stores) this.#context.metrics.set('etcd_warden_store_reachable', { cluster: this.#config.name, store }, 0);
   }
 
   #hasWaitingBackups(): boolean {
@@ -389,6 +440,16 @@ export class PostBackupTasks {
       if (failed.length > 0) return;
     }
   }
+}
+
+function withoutLost(backup: InventoryBackup | undefined, { losses = [], stores }: BackupInventory): InventoryBackup | undefined {
+  if (backup === undefined) return undefined;
+  const takenMs = timeOfId(backup.id) ?? backup.timeMs;
+  const lacking = stores.filter(
+    ({ error, newestVerifiedMs }) => error === undefined && (newestVerifiedMs === undefined || newestVerifiedMs < takenMs),
+  );
+  const isLost = losses.some((loss) => loss.foundMs > takenMs && lacking.some(({ store }) => store === loss.store));
+  return isLost ? undefined : backup;
 }
 
 export function newer(a: InventoryBackup | undefined, b: InventoryBackup | undefined): InventoryBackup | undefined {

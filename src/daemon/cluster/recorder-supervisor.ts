@@ -2,7 +2,7 @@
  * Records the change log of one cluster, with a job that runs as long as this daemon is active for it. Takes a full
  * backup when the job needs one.
  */
-import { BREAK_REASONS, type RecordingReport } from '../../changes/recorder/recording-report.ts';
+import { BREAK_REASONS, type RecordingReport, type StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { RecoveryWindowJson } from '../../changes/recovery-window.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -53,6 +53,9 @@ export class RecorderSupervisor {
   #run: { readonly id: string; readonly done: Promise<void>; stopped: boolean } | undefined;
   #sinceMs: number | undefined;
   #report: RecordingReport | undefined;
+  #uploaded: StoredChange | undefined;
+  /** The history in the stores at the last inventory that found one. */
+  #lineage: string | undefined;
   /** The number of breaks in the running job that have already been counted. */
   #counted = 0;
   #failures = 0;
@@ -79,6 +82,21 @@ export class RecorderSupervisor {
   restart(reason: string): void {
     this.#stop(reason);
     this.#startMs = -Infinity;
+  }
+
+  /** The first backup in an emptied store starts a new history. The job would record into the old one for minutes. */
+  followLineage(lineage: string | undefined): void {
+    if (lineage === undefined) return;
+    const hasChanged = this.#lineage !== undefined && this.#lineage !== lineage;
+    this.#lineage = lineage;
+    // A job that waits for a backup finds it within seconds.
+    const isUnaware = this.#report?.need === undefined && this.#uploaded?.lineage !== lineage;
+    if (hasChanged && isUnaware) this.restart('the backups have started a new history');
+  }
+
+  /** The newest change that the stores must have. */
+  get uploaded(): StoredChange | undefined {
+    return this.#uploaded;
   }
 
   /** Starts and stops the job, and takes a backup if the job needs one. @returns when to call this again */
@@ -145,11 +163,17 @@ export class RecorderSupervisor {
     const isNew = report.need !== undefined && this.#report?.need?.sinceMs !== report.need.sinceMs;
     if (this.#report?.need !== undefined && report.need === undefined) this.#backups.changed();
     this.#report = report;
+    this.#noteUpload(report);
     const { reason, count = 0 } = report.broken ?? {};
     if (reason !== undefined && count > this.#counted)
       metrics.add('etcd_warden_changes_breaks_total', { cluster: this.#config.name, reason }, count - this.#counted);
     this.#counted = count;
     if (isNew) wake();
+  }
+
+  #noteUpload({ uploaded }: RecordingReport): void {
+    const isKnown = uploaded?.revision === this.#uploaded?.revision && uploaded?.lineage === this.#uploaded?.lineage;
+    if (uploaded !== undefined && !isKnown) this.#uploaded = { ...uploaded, storedMs: this.#context.clock.now() };
   }
 
   /** A backup that is already running does not count, because it may have started before the break. */

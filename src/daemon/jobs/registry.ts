@@ -3,6 +3,7 @@ import { belowPrefix, splitClusterName } from '../../config/store-prefix.ts';
 import { once } from 'node:events';
 import type { BackupRequest } from '../../backup/backup.ts';
 import type { DiscoveryOptions } from '../../backup/inventory/discovery.ts';
+import type { InventoryRequest } from '../../backup/inventory/take-inventory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DoctorState } from '../../doctor/types.ts';
@@ -108,11 +109,10 @@ export const JOBS = {
     lane: 'light',
     order: 0,
     exclusive: false,
-    /** `graceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
-    run: (request: ClusterRequest & { readonly graceMs?: number; readonly clusterId?: string }, context) =>
+    run: (request: ClusterRequest & InventoryRequest, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
-        const { takeInventory } = await import('../../backup/inventory/inventory.ts');
-        return takeInventory(stores, cluster, context, request.graceMs, request.clusterId);
+        const { takeInventory } = await import('../../backup/inventory/take-inventory.ts');
+        return takeInventory(stores, cluster, context, request);
       }),
   },
   prune: {

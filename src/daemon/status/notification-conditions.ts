@@ -44,7 +44,7 @@ export function conditionsOf(
     return [...transient, ...others].map(({ code, measured, steps }): Condition => {
       const condition = { cluster, code, severity: severityOf(code), text: measured, steps };
       if (FINDINGS[code].urgent === true) return { ...condition, urgent: true };
-      return code === 'backup-failed' ? condition : { ...condition, transient: true };
+      return code === 'backup-failed' || code === 'backups-lost' ? condition : { ...condition, transient: true };
     });
   });
   return [...reasons, ...warnings];

@@ -92,6 +92,7 @@ function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster[
   const { window } = inventory ?? {};
   if (window === undefined) return undefined;
   const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
+  if (inventory?.changeLogBreak !== undefined) return { sinceMs, untilMs: Date.parse(window.last.time) };
   // The recorder may have stored more changes since the last inventory.
   return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
 }

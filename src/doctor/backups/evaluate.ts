@@ -7,6 +7,7 @@ import type { Finding } from '../types.ts';
 import { evaluateDrills } from './drills.ts';
 import { failureText, type BackupFacts, type StoresInventory } from './facts.ts';
 import { evaluateEncryptionKeys } from './encryption-keys.ts';
+import { evaluateLosses } from './losses.ts';
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
@@ -15,7 +16,7 @@ const MAX_SHOWN_IDS = 3;
 
 export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, inventory, disagreement, unaccepted, foreign } = facts;
-  const findings = [...evaluateAge(facts, nowMs), ...evaluateStores(facts, nowMs)];
+  const findings = [...evaluateAge(facts, nowMs), ...evaluateStores(facts, nowMs), ...evaluateLosses(inventory)];
   for (const { id, store, reason } of inventory?.verification.failed ?? [])
     findings.push({
       code: 'verification-failed',

@@ -30,7 +30,10 @@ export interface BackupFacts {
   readonly lastError?: Failure | undefined;
 }
 
-export interface StoresInventory {
+export interface StoresInventory extends Pick<
+  BackupInventory,
+  'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window'
+> {
   readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'error'>[];
   readonly verification: Pick<BackupInventory['verification'], 'failed'>;
   readonly proof: Pick<BackupInventory['proof'], 'newestProvedMs' | 'wanting'>;

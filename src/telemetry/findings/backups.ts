@@ -6,7 +6,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'bad',
     unready: true,
     title: 'there is no complete backup',
-    why: 'If the cluster is lost now, its data is lost.',
+    why: 'If the cluster is lost now, its data is lost, unless one of several stores has a backup.',
     act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
   },
   'too-old': {
@@ -87,6 +87,12 @@ export const BACKUP_FINDINGS = {
     title: 'a store lacks a backup that its change log needs',
     why: 'If the other stores are lost, some points in time cannot be restored.',
     act: 'Run `etcd-warden copy --missing`: it copies the backup or reports the problem.',
+  },
+  'backups-lost': {
+    verdict: 'warn',
+    title: 'a store has lost backups or changes that retention keeps',
+    why: 'They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.',
+    act: 'Check the lifecycle rules and the access log of the bucket, or the disk and its cleanup jobs. The finding clears 6 hours after the last loss: docs/detection.md.',
   },
   'backups-dropped': {
     verdict: 'warn',
@@ -198,11 +204,18 @@ export const BACKUP_FINDINGS = {
     why: 'If the cluster is lost now, the changes that have not reached a store may be lost with it.',
     act: 'Fix the reported cause. In the meantime, the daemon keeps the change log in its local directory (`changes.folder`).',
   },
+  'changes-broken': {
+    verdict: 'bad',
+    unready: true,
+    title: 'the newest changes cannot be restored',
+    why: 'A segment of the change log is missing or damaged in all stores. No later change can be restored until there is a new backup.',
+    act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
+  },
   'changes-gap': {
     verdict: 'warn',
     title: 'some points in time cannot be restored',
     why: 'The change log has a gap. Every backup, and every point in time outside the gap, can still be restored.',
-    act: 'Check the daemon log for why recording stopped. If that can happen again, make etcd keep its history longer: it compacted these changes before they were recorded.',
+    act: 'Check the daemon log for why recording stopped, or for a lost segment. If etcd compacted these changes before they were recorded, make it keep its history longer.',
   },
   'backups-hidden': {
     verdict: 'bad',

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { copyMissing } from '../../../src/backup/transfer/copy.ts';
-import { takeInventory } from '../../../src/backup/inventory/inventory.ts';
+import { takeInventory } from '../../../src/backup/inventory/take-inventory.ts';
 import { recordChanges } from '../../../src/changes/recorder/record-job.ts';
 import { listSegments } from '../../../src/changes/segments/segments.ts';
 import { withStores } from '../../../src/store/stores.ts';

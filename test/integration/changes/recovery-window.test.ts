@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { takeInventory } from '../../../src/backup/inventory/inventory.ts';
+import { takeInventory } from '../../../src/backup/inventory/take-inventory.ts';
 import { recordChanges } from '../../../src/changes/recorder/record-job.ts';
 import { joinSegments } from '../../../src/changes/join/join.ts';
 import { listSegments } from '../../../src/changes/segments/segments.ts';

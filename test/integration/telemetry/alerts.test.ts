@@ -3,6 +3,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { FindingMetrics } from '../../../src/daemon/status/finding-metrics.ts';
+import { DAEMON_FINDINGS } from '../../../src/telemetry/findings/daemon.ts';
+import { FINDINGS, type FindingCode } from '../../../src/telemetry/findings/findings.ts';
+import { createMetrics } from '../../../src/telemetry/metrics.ts';
 import { ALERT_GROUPS } from '../../../tools/monitoring/alerts.ts';
 import { program } from '../../../tools/programs.ts';
 import { ALERT_CASES, EVALUATION_INTERVAL, seriesOf } from '../../support/alert-cases.ts';
@@ -17,6 +21,22 @@ beforeAll(() => {
   directory = temporaryDirectory('alerts');
 });
 afterAll(() => removeDirectory(directory));
+
+/** Returns the series of an active daemon with these findings, whose gauges show no problem. */
+async function exportFindings(codes: readonly FindingCode[]): Promise<{ series: string; values: string }[]> {
+  const metrics = createMetrics();
+  metrics.set('etcd_warden_build_info', { version: '1' }, 1);
+  metrics.set('etcd_warden_leader', { cluster: 'prod' }, 1);
+  metrics.set('etcd_warden_backup_max_age_seconds', { cluster: 'prod' }, 7200);
+  metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster: 'prod', store: '' }, 0);
+  new FindingMetrics(metrics).update(new Map(codes.map((code) => [code in DAEMON_FINDINGS ? '' : 'prod', [{ code, measured: '' }]])));
+  // Prometheus drops empty labels when it scrapes.
+  const text = (await metrics.text()).replaceAll(/\w+="",|,\w+=""/g, '');
+  return Array.from(text.matchAll(/^(etcd_warden_\w+\{.*)\} (\S+)$/gm), ([, start, value]) => ({
+    series: `${start},instance="a"}`,
+    values: `${value}x70`,
+  }));
+}
 
 describe('the alerts, checked by promtool', () => {
   test('are valid Prometheus rules', async () => {
@@ -49,6 +69,27 @@ describe('the alerts, checked by promtool', () => {
     });
     const output = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
     expect(output.match(/SUCCESS/g)).toHaveLength(NAMES.length);
+  });
+
+  test('fire for every reason that makes the active daemon unready, although etcd is not scraped and a standby sees no problem', async () => {
+    const reasons = (Object.keys(FINDINGS) as FindingCode[]).filter((code) => FINDINGS[code].unready === true);
+    const alerts = ALERT_GROUPS.flatMap((group) => group.alerts);
+    const standby = [
+      { series: 'etcd_warden_leader{cluster="prod",instance="b"}', values: '0x70' },
+      { series: 'etcd_warden_backup_last_success_timestamp_seconds{cluster="prod",instance="b"}', values: '0+60x70' },
+    ];
+    const tests = [];
+    for (const code of reasons) {
+      const names = alerts.flatMap((alert) => ('finding' in alert && alert.finding === code ? alert.name : []));
+      const expr = `group(ALERTS{alertname=~"${names.join('|')}",alertstate="firing"})`;
+      const firing = { expr, eval_time: '65m', exp_samples: [{ labels: '{}', value: 1 }] };
+      tests.push({ name: code, interval: '1m', input_series: [...(await exportFindings([code])), ...standby], promql_expr_test: [firing] });
+    }
+    const quiet = { expr: 'ALERTS', eval_time: '65m', exp_samples: [] };
+    tests.push({ name: 'ready', interval: '1m', input_series: [...(await exportFindings([])), ...standby], promql_expr_test: [quiet] });
+    const file = join(directory, 'unready.test.yaml');
+    writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: EVALUATION_INTERVAL, tests }));
+    expect(await run(program('promtool'), ['test', 'rules', file], { timeoutMs: 120_000 })).toContain('SUCCESS');
   });
 
   test('treat a job without any target as a scraping fault only while every cluster freshly reports a quorum', async () => {

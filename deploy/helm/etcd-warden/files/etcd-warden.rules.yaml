@@ -14,7 +14,7 @@ groups:
           description: The daemon is down, or Prometheus cannot reach it. No other alert on its backups or maintenance works in the meantime.
           runbook: docs/alerts.md#etcdwardengone
       - alert: EtcdWardenBackupTooOld
-        expr: time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds)
+        expr: time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds) or time() - min by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""} and on (cluster, instance) etcd_warden_finding{code="too-old"} == 1 and on (cluster, instance) etcd_warden_leader == 1)
         for: 5m
         labels:
           severity: critical
@@ -23,14 +23,23 @@ groups:
           description: The newest backup is too old. A restore would lose everything written since that backup, unless one of several stores has a newer backup.
           runbook: docs/alerts.md#etcdwardenbackuptooold
       - alert: EtcdWardenNoBackup
-        expr: max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""})
+        expr: max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) or on (cluster) max by (cluster) (etcd_warden_finding{code="no-backup"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
         labels:
           severity: critical
         annotations:
           summary: There is no complete backup of {{ $labels.cluster }}
-          description: There is no complete backup. If the cluster is lost now, its data is lost.
+          description: There is no complete backup. If the cluster is lost now, its data is lost, unless one of several stores has a backup.
           runbook: docs/alerts.md#etcdwardennobackup
+      - alert: EtcdWardenBackupsLost
+        expr: max by (cluster) (etcd_warden_finding{code="backups-lost"}) == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: Stored backups or changes of {{ $labels.cluster }} were deleted or damaged
+          description: A store has lost backups or changes that retention keeps. They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.
+          runbook: docs/alerts.md#etcdwardenbackupslost
       - alert: EtcdWardenBackupsFail
         expr: max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) etcd_warden_leader == 1) >= 3
         for: 0m
@@ -50,7 +59,7 @@ groups:
           description: No backup has been proved against a member recently. A backup can be readable and still differ from the cluster. Only a hash comparison with a member detects this.
           runbook: docs/alerts.md#etcdwardenbackupunproved
       - alert: EtcdWardenBackupSuspect
-        expr: max by (cluster) (etcd_warden_backup_suspect and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster) (etcd_warden_backup_suspect and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="newest-suspect"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
         labels:
           severity: critical
@@ -68,7 +77,7 @@ groups:
           description: A store is missing recent backups. If the other stores are lost, only old backups remain.
           runbook: docs/alerts.md#etcdwardencopiesmissing
       - alert: EtcdWardenVerifyFailed
-        expr: max by (cluster, store) (etcd_warden_verify_failed and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster, store) (etcd_warden_verify_failed and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="verification-failed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
         labels:
           severity: critical
@@ -86,7 +95,7 @@ groups:
           description: Damage to the backups in this store would go undetected.
           runbook: docs/alerts.md#etcdwardenverifyoverdue
       - alert: EtcdWardenDrillFailed
-        expr: max by (cluster, store) (etcd_warden_drill_failed and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster, store) (etcd_warden_drill_failed and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="drill-failed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
         labels:
           severity: critical
@@ -95,7 +104,7 @@ groups:
           description: A restore drill produced the wrong data. A real restore from this store would not reproduce the data that was backed up.
           runbook: docs/alerts.md#etcdwardendrillfailed
       - alert: EtcdWardenDrillOverdue
-        expr: max by (cluster, store) (etcd_warden_drill_overdue and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster, store) (etcd_warden_drill_overdue and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="drill-overdue"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
         labels:
           severity: warning
@@ -131,7 +140,7 @@ groups:
           description: The change log is not reaching the stores. If the cluster is lost now, the changes that have not reached a store may be lost with it.
           runbook: docs/alerts.md#etcdwardenchangesbehind
       - alert: EtcdWardenGenerationUnaccepted
-        expr: max by (cluster) (etcd_warden_generation_unaccepted and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster) (etcd_warden_generation_unaccepted and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="generation-unaccepted"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 10m
         labels:
           severity: warning
@@ -176,7 +185,7 @@ groups:
           description: The daemon would fail to restart with the new configuration.
           runbook: docs/alerts.md#etcdwardenreloadrefused
       - alert: EtcdWardenSchedulerStuck
-        expr: time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300
+        expr: time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300 or ignoring (code, verdict) etcd_warden_finding{code="scheduler-stuck"} == 1
         for: 5m
         labels:
           severity: critical
@@ -186,8 +195,17 @@ groups:
           runbook: docs/alerts.md#etcdwardenschedulerstuck
   - name: etcd-warden-maintenance
     rules:
+      - alert: EtcdWardenNoQuorum
+        expr: max by (cluster) (etcd_warden_finding{code="no-quorum"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }} has no quorum, or etcd-warden cannot reach it'
+          description: The cluster has no quorum. Without a majority of its members, etcd rejects writes.
+          runbook: docs/alerts.md#etcdwardennoquorum
       - alert: EtcdNoSpace
-        expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="nospace"} and on (cluster, instance) etcd_warden_leader == 1) > 0
+        expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="nospace"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="no-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
         labels:
           severity: critical
@@ -196,7 +214,7 @@ groups:
           description: The NOSPACE alarm is active. A member has reached its quota, so etcd rejects writes.
           runbook: docs/alerts.md#etcdnospace
       - alert: EtcdCorrupt
-        expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="corrupt"} and on (cluster, instance) etcd_warden_leader == 1) > 0
+        expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="corrupt"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="corrupt-alarm"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
         labels:
           severity: critical
@@ -205,7 +223,7 @@ groups:
           description: The CORRUPT alarm is active. Members have different data, so etcd rejects writes and grants no leases.
           runbook: docs/alerts.md#etcdcorrupt
       - alert: EtcdMembersDisagree
-        expr: max by (cluster) (etcd_warden_members_disagree and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster) (etcd_warden_members_disagree and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="members-disagree"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m
         labels:
           severity: critical
@@ -838,6 +856,15 @@ groups:
           summary: '{{ $labels.cluster }}: stored certificates or keys belong to a different cluster'
           description: Stored certificates or keys belong to a different cluster. A new control plane built from these files would reject all of the cluster's nodes and tokens.
           runbook: docs/findings.md#files-of-other-cluster
+      - alert: EtcdDoctorChangesBroken
+        expr: max by (cluster) (etcd_warden_finding{code="changes-broken"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: the newest changes cannot be restored'
+          description: The newest changes cannot be restored. A segment of the change log is missing or damaged in all stores. No later change can be restored until there is a new backup.
+          runbook: docs/findings.md#changes-broken
       - alert: EtcdDoctorChangesGap
         expr: max by (cluster) (etcd_warden_finding{code="changes-gap"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -892,3 +919,30 @@ groups:
           summary: '{{ $labels.cluster }}: an upgrade to etcd 3.6 would change the membership'
           description: An upgrade to etcd 3.6 would change the membership. etcd 3.6 reads the member list from its database, where the list is wrong. The cluster is not affected until that upgrade.
           runbook: docs/findings.md#stored-members-differ
+      - alert: EtcdDoctorStoreHangs
+        expr: max by (instance) (etcd_warden_finding{code="store-hangs"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'etcd-warden on {{ $labels.instance }}: the disk of a store is unresponsive'
+          description: The disk of a store is unresponsive. The store's backups cannot be read, and new backups go only to the other stores. Processes that are blocked on the disk cannot be killed.
+          runbook: docs/findings.md#store-hangs
+      - alert: EtcdDoctorClockNotSet
+        expr: max by (instance) (etcd_warden_finding{code="clock-not-set"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'etcd-warden on {{ $labels.instance }}: the system clock is not set'
+          description: The system clock is not set. Backup IDs contain a timestamp, so scheduled backups wait until the clock is set.
+          runbook: docs/findings.md#clock-not-set
+      - alert: EtcdDoctorStopping
+        expr: max by (instance) (etcd_warden_finding{code="stopping"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'etcd-warden on {{ $labels.instance }}: the daemon is shutting down'
+          description: The daemon is shutting down. The daemon waits for running jobs to finish and starts no new jobs.
+          runbook: docs/findings.md#stopping

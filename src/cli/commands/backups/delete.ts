@@ -14,7 +14,7 @@ export const definition = defineCommand({
   changes: true,
   watchedPrefixes: true,
   run: async (invocation) =>
-    withCatalog(invocation, async ({ stores: all, cluster, catalog }) => {
+    withCatalog(invocation, async ({ stores: all, cluster, catalog, settings }) => {
       const { signal, now } = invocation.context;
       const stores = storesNamed(invocation, all);
       const unreachable = catalog.unreachable[0];
@@ -67,6 +67,10 @@ export const definition = defineCommand({
         if (outcome === 'removed') gone.add(store.name);
         const objects = kept.map(({ key, until, reason }) => ({ key, until: until?.toISOString() ?? null, reason }));
         results.push({ store: store.name, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }) });
+      }
+      if (settings !== undefined && gone.size > 0) {
+        const { forgetBackup } = await import('../../../backup/inventory/last-listing.ts');
+        await forgetBackup(backup.id, settings, invocation.context);
       }
       if (backup.copies.every(({ store, manifest }) => manifest === 'missing' || gone.has(store))) {
         const { pruneFilesOnlyStores } = await import('../../../backup/files/prune.ts');

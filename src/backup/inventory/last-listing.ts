@@ -1,0 +1,90 @@
+/**
+ * What the daemon last found in the stores, and what they have lost. It is a file in the state directory, so that it
+ * survives a restart, and `status` and `doctor` report the same losses. It can only raise findings, never clear them.
+ */
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import type { StoredChange } from '../../changes/recorder/recording-report.ts';
+import { storeLocationsOf } from '../../config/store-locations.ts';
+import type { ClusterConfig, Config } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError } from '../../errors.ts';
+import { decimal, id, integer, lineage, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
+import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import type { StoreContents, StoreLoss } from './losses.ts';
+
+export interface LastListing {
+  readonly contents: readonly StoreContents[];
+  readonly newestChange?: StoredChange | undefined;
+  /** Oldest first. */
+  readonly losses: readonly StoreLoss[];
+}
+
+const NO_LISTING: LastListing = { contents: [], losses: [] };
+/** A repair takes seconds, but an operator must still find out what removes backups. */
+const LOSS_REPORTED_MS = 6 * 3_600_000;
+const SCHEMA = 1;
+const MAX_ENTRIES = 1_000_000;
+
+const readContents = record<StoreContents>({
+  store: text,
+  lineage,
+  backups: list(record<StoreContents['backups'][number]>({ id, timeMs: integer }), MAX_ENTRIES),
+  changes: list(record<StoreContents['changes'][number]>({ first: decimal, last: decimal }), MAX_ENTRIES),
+});
+const readLoss = record<StoreLoss>({
+  store: text,
+  kind: oneOf('backups', 'changes'),
+  foundMs: integer,
+  message: text,
+  irreplaceable: optional(id),
+});
+const readFields = record<LastListing & { readonly schema: number; readonly stores: string }>({
+  schema: integer,
+  stores: text,
+  contents: list(readContents, MAX_ENTRIES),
+  newestChange: optional(record<StoredChange>({ lineage, revision: decimal, storedMs: integer })),
+  losses: list(readLoss, MAX_ENTRIES),
+});
+
+/** A file that is missing, damaged or about other stores counts as empty. */
+export async function readLastListing(cluster: ClusterConfig, { config, now }: Pick<JobContext, 'config' | 'now'>): Promise<LastListing> {
+  try {
+    const { schema, stores, ...listing } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
+    if (schema !== SCHEMA || stores !== digestOfStores(cluster, config)) return NO_LISTING;
+    const isRecent = ({ foundMs }: StoreLoss): boolean => Math.abs(now().getTime() - foundMs) < LOSS_REPORTED_MS;
+    return { ...listing, losses: listing.losses.filter(isRecent) };
+  } catch {
+    return NO_LISTING;
+  }
+}
+
+/** Never rejects. */
+export async function saveListing(
+  listing: LastListing,
+  cluster: ClusterConfig,
+  { config, logger }: Pick<JobContext, 'config' | 'logger'>,
+): Promise<void> {
+  const content = JSON.stringify({ schema: SCHEMA, stores: digestOfStores(cluster, config), ...listing });
+  try {
+    await replaceSmallFile(pathOf(cluster, config), `${content}\n`, { synced: false });
+  } catch (error) {
+    logger.warn({ err: asError(error) }, 'cannot save the listing of the stores, so the next one cannot report deleted backups');
+  }
+}
+
+/** A backup that an operator deletes is not a loss. */
+export async function forgetBackup(backupId: string, cluster: ClusterConfig, context: JobContext): Promise<void> {
+  const listing = await readLastListing(cluster, context);
+  if (listing.contents.length === 0) return;
+  const contents = listing.contents.map((store) => ({ ...store, backups: store.backups.filter((backup) => backup.id !== backupId) }));
+  await saveListing({ ...listing, contents }, cluster, context);
+}
+
+function pathOf({ name }: ClusterConfig, { stateDir }: Config): string {
+  return join(stateDir, 'listings', `${name}.json`);
+}
+
+function digestOfStores(cluster: ClusterConfig, { stores }: Config): string {
+  return createHash('sha256').update(storeLocationsOf(cluster, stores)).digest('hex');
+}

@@ -1,0 +1,129 @@
+/**
+ * Compares a store with its previous listing, and finds what is gone or damaged although retention would keep it. The
+ * stores have no trace of a deleted object, and a new backup would hide that the bucket was emptied. Pure.
+ */
+import { sourcesOf } from '../../catalog/copies.ts';
+import { retentionBackup } from '../../catalog/retention-view.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { ClusterChanges } from '../../changes/cluster-changes.ts';
+import { windowStart } from '../../changes/retention.ts';
+import { coverage, type RevisionRange } from '../../changes/segments/segments.ts';
+import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
+import { policyOn } from '../../retention/stores.ts';
+import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
+import { baseBackupsOf } from './change-log.ts';
+
+/** What a restore could use in one store, from the current history of the cluster. */
+export interface StoreContents {
+  readonly store: string;
+  readonly lineage: string;
+  /** Oldest first. */
+  readonly backups: readonly { readonly id: string; readonly timeMs: number }[];
+  /** The parts of the change log that continue a backup. Revisions are decimal strings. */
+  readonly changes: readonly { readonly first: string; readonly last: string }[];
+}
+
+export interface StoreLoss {
+  readonly store: string;
+  readonly kind: 'backups' | 'changes';
+  readonly foundMs: number;
+  readonly message: string;
+  /** The ID of the newest lost backup that no other store can supply. */
+  readonly irreplaceable?: string | undefined;
+}
+
+export interface Listing {
+  readonly catalog: Catalog;
+  /** Undefined without a change log. */
+  readonly changes: ClusterChanges | undefined;
+}
+
+export function contentsOf({ catalog, changes }: Listing, store: string, lineage: string): StoreContents {
+  const bases = baseBackupsOf(catalog, lineage);
+  const revisions = bases.map(({ manifest }) => BigInt(manifest.revision));
+  const usableChanges = rangesOn(changes, store, lineage).flatMap(({ first, last }) => {
+    const base = revisions.find((revision) => revision >= first - 1n && revision < last);
+    return base === undefined ? [] : [{ first: String(base + 1n), last: String(last) }];
+  });
+  // Retention treats a backup with an uncertain time by other rules.
+  const intact = bases.filter((backup) => backup.doubt === undefined && isIntactOn(backup, store));
+  return { store, lineage, backups: intact.map(({ id, timeMs }) => ({ id, timeMs })), changes: usableChanges };
+}
+
+/** @param listing must include the store */
+export function lossesSince(before: StoreContents, listing: Listing, policy: ClusterPolicy, nowMs: number): StoreLoss[] {
+  const losses = [lossOfBackups(before, listing.catalog, policy, nowMs), lossOfChanges(before, listing, nowMs)];
+  return losses.filter((loss) => loss !== undefined);
+}
+
+function lossOfBackups(before: StoreContents, catalog: Catalog, policy: ClusterPolicy, nowMs: number): StoreLoss | undefined {
+  const { store } = before;
+  const lost = lostBackupIds(before, catalog, policy);
+  const newest = lost.at(-1);
+  if (newest === undefined) return undefined;
+  const replaceable = new Set(catalog.backups.filter(isReplaceable).map(({ id }) => id));
+  const which = lost.length === 1 ? `backup ${newest}` : `${lost.length} backups, of which the newest is ${newest}`;
+  return {
+    store,
+    kind: 'backups',
+    foundMs: nowMs,
+    message: `store ${store} has lost ${which}`,
+    irreplaceable: lost.findLast((id) => !replaceable.has(id)),
+  };
+}
+
+/** Any host may prune, so the rules decide whether a removal was one of ours. */
+function lostBackupIds({ store, lineage, backups }: StoreContents, catalog: Catalog, policy: ClusterPolicy): string[] {
+  const intact = new Set(catalog.backups.filter((backup) => isIntactOn(backup, store)).map(({ id }) => id));
+  const gone = backups.filter(({ id }) => !intact.has(id));
+  const goneIds = new Set(gone.map(({ id }) => id));
+  const rules = policyOn(policy, store);
+  if (gone.length === 0 || isEmptyPolicy(rules)) return [...goneIds];
+
+  const all: RetentionBackup[] = [
+    ...catalog.backups.filter(({ id }) => !goneIds.has(id)).map((backup) => retentionBackup(backup, true)),
+    ...gone.map((backup) => ({ ...backup, lineage, verified: true, suspect: false })),
+  ];
+  const newestFirst = all.toSorted((a, b) => b.timeMs - a.timeMs);
+  const reasonsToKeep = reasonsByRule(newestFirst, rules);
+  return [...goneIds].filter((id) => reasonsToKeep.get(id)?.length !== 0);
+}
+
+function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, nowMs: number): StoreLoss | undefined {
+  if (changes === undefined) return undefined;
+  const { store, lineage } = before;
+  const keptAfter = windowStart(catalog, changes.segments, lineage, changes.keepMs, nowMs);
+  if (keptAfter === undefined) return undefined;
+
+  const present = rangesOn(changes, store, lineage);
+  for (const range of before.changes) {
+    const first = BigInt(range.first) > keptAfter ? BigInt(range.first) : keptAfter + 1n;
+    const hole = firstHoleIn({ first, last: BigInt(range.last) }, present);
+    if (hole === undefined) continue;
+    const message = `store ${store} has lost the change log for revisions ${hole.first} to ${hole.last}`;
+    return { store, kind: 'changes', foundMs: nowMs, message };
+  }
+  return undefined;
+}
+
+function firstHoleIn(expected: RevisionRange, present: readonly RevisionRange[]): RevisionRange | undefined {
+  const start = present.find((range) => range.first <= expected.first && expected.first <= range.last);
+  const first = start === undefined ? expected.first : start.last + 1n;
+  if (first > expected.last) return undefined;
+  const next = present.find((range) => range.first > first && range.first <= expected.last);
+  return { first, last: next === undefined ? expected.last : next.first - 1n };
+}
+
+function rangesOn(changes: ClusterChanges | undefined, store: string, lineage: string): RevisionRange[] {
+  return coverage(changes?.segments.filter((segment) => segment.lineage === lineage && segment.stores.includes(store)) ?? []);
+}
+
+function isIntactOn(backup: Backup, store: string): boolean {
+  const lacksFiles = backup.copies.some((copy) => copy.store === store && copy.files === 'missing');
+  return sourcesOf(backup).includes(store) && !lacksFiles;
+}
+
+function isReplaceable(backup: Backup): boolean {
+  const files = backup.copies.flatMap((copy) => copy.files ?? []);
+  return sourcesOf(backup).length > 0 && (files.length === 0 || files.includes('present'));
+}

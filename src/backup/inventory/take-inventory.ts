@@ -1,0 +1,132 @@
+/** Gathers what the inventory of a configured cluster needs: from the stores, and from the files of this host. */
+import { maxAgeFor } from '../../catalog/backup-interval.ts';
+import { generationFor } from '../../catalog/history/generations.ts';
+import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
+import { readChangesAndBases } from '../../changes/cluster-changes.ts';
+import type { StoredChange } from '../../changes/recorder/recording-report.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { Store } from '../../store/types.ts';
+import { breakBefore, newestChangeOf } from './change-log.ts';
+import { type BackupInventory, inventoryOf, reviewLimits, verificationPolicy } from './inventory.ts';
+import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
+import { contentsOf, type Listing, lossesSince } from './losses.ts';
+
+export interface InventoryRequest {
+  /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
+  readonly graceMs?: number;
+  /** The running cluster, if it took part in a recovery. */
+  readonly clusterId?: string;
+  /** The last upload of the recorder before this request. */
+  readonly uploaded?: StoredChange;
+}
+
+export interface ReviewedListing {
+  readonly inventory: BackupInventory;
+  /** Remarks on the encryption keys of older backups. */
+  readonly notes: readonly string[];
+}
+
+type InventoryContext = Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>;
+
+/** Only the latest losses are reported, so that a store that keeps losing objects cannot fill the memory. */
+const MAX_LOSSES = 10;
+
+/** Lists the stores, and compares them with the previous listing. Runs as a job, because the daemon itself opens no store. */
+export async function takeInventory(
+  stores: readonly Store[],
+  cluster: ClusterConfig,
+  context: InventoryContext,
+  request: InventoryRequest = {},
+): Promise<BackupInventory> {
+  const before = await readLastListing(cluster, context);
+  async function listAndCompare(): Promise<Comparison> {
+    const listing = await listStores(stores, cluster, context, request);
+    return compare(before, listing, cluster, request, context.now().getTime());
+  }
+
+  // A listing is not atomic: while segments are being joined, it can miss both the old ones and the new one.
+  const first = await listAndCompare();
+  const { listing, after, found } = first.isSuspicious ? await listAndCompare() : first;
+
+  for (const { store, message } of found) context.logger.error({ store, reason: message }, 'stored objects were deleted or damaged');
+  await saveListing(after, cluster, context);
+  const { inventory } = await reviewListing(listing, after, cluster, context, request.clusterId);
+  return inventory;
+}
+
+/**
+ * Builds the inventory from which the daemon, `status` and `doctor` assess the backups.
+ * @param last must not be newer than the listing, or the changes in between would look lost
+ * @param clusterId the running cluster, if it is known
+ */
+export async function reviewListing(
+  { catalog, changes }: Listing,
+  last: LastListing,
+  cluster: ClusterConfig,
+  context: InventoryContext,
+  clusterId: string | undefined,
+): Promise<ReviewedListing> {
+  const now = context.now();
+  const { limits, notes } = await reviewLimits(catalog, cluster, context);
+  const inventory = inventoryOf(catalog, cluster.backup.stores, {
+    policy: cluster.retention,
+    maxAgeMs: maxAgeFor(cluster.backup, catalog.backups),
+    verification: verificationPolicy(cluster, now),
+    now,
+    changes,
+    limits,
+    clusterId,
+    newestChange: last.newestChange,
+  });
+  const directories = cluster.backup.stores.filter((name) => context.config.stores[name]?.type === 'local');
+  return { inventory: { ...inventory, directories, losses: last.losses }, notes };
+}
+
+async function listStores(
+  stores: readonly Store[],
+  cluster: ClusterConfig,
+  context: InventoryContext,
+  { graceMs }: InventoryRequest,
+): Promise<Listing> {
+  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
+    cache: catalogCache(context.config),
+    timeoutMs: graceMs === undefined ? undefined : () => graceMs,
+  });
+  if (cluster.changes.keepMs === undefined) return { catalog, changes: undefined };
+  return readChangesAndBases(stores, catalog, context);
+}
+
+interface Comparison {
+  readonly listing: Listing;
+  /** What the next listing is compared with. */
+  readonly after: LastListing;
+  /** The new losses. */
+  readonly found: LastListing['losses'];
+  /** Something seems to be lost. */
+  readonly isSuspicious: boolean;
+}
+
+function compare(before: LastListing, listing: Listing, cluster: ClusterConfig, request: InventoryRequest, nowMs: number): Comparison {
+  const { catalog, changes } = listing;
+  const unlisted = new Set([...catalog.unreachable, ...(changes?.unreachable ?? [])].map(({ store }) => store));
+  const comparable = before.contents.filter(({ store }) => !unlisted.has(store));
+  const found = comparable.flatMap((contents) => lossesSince(contents, listing, cluster.retention, nowMs));
+
+  // A store that was not listed is compared when it responds again.
+  const contents = before.contents.filter(({ store }) => unlisted.has(store));
+  const lineage = generationFor(catalog, request.clusterId)?.lineage;
+  for (const store of cluster.backup.stores) {
+    if (lineage !== undefined && !unlisted.has(store)) contents.push(contentsOf(listing, store, lineage));
+  }
+
+  const known = [before.newestChange, request.uploaded].filter((change) => change !== undefined);
+  const newestChange = changes && newestChangeOf(catalog, changes, lineage, known);
+  const broken = changes && newestChange && breakBefore(newestChange, catalog, changes);
+  return {
+    listing,
+    after: { contents, newestChange: newestChange ?? before.newestChange, losses: [...before.losses, ...found].slice(-MAX_LOSSES) },
+    found,
+    isSuspicious: found.length > 0 || broken !== undefined,
+  };
+}
