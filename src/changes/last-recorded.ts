@@ -23,7 +23,7 @@ export interface LastRecorded {
 }
 
 /** Larger segments are joined ones. They are old, so etcd has probably compacted their revisions. */
-const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
+export const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
 
 /** A slow store must not delay a backup. */
 const READ_TIMEOUT_MS = 10_000;

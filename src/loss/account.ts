@@ -37,7 +37,8 @@ export function unreadable(kind: History['kind'], name: string, reason: string):
 }
 
 function givenUpOf(kept: History, other: OtherHistory): GivenUp[] {
-  const surplus = withLaterWrites(surplusOf(kept, other), other);
+  const hidden = other.flaw === undefined ? undefined : unknownIn(other, other.flaw);
+  const surplus = withLaterWrites(surplusOf(kept, other) ?? hidden, other);
   if (surplus === undefined) return [];
   const { certainty, after } = surplus;
   const { kind, name, revision, remainsIn = placeOf(other) } = other;
@@ -64,12 +65,12 @@ function surplusOf(kept: History, other: OtherHistory): Surplus | undefined {
   const isAhead = revision > keptRevision + BigInt(kept.unapplied ?? 0);
   if (evidence.kind === 'none') {
     if (!isAhead) return unknownIn(other, evidence.reason);
-    const message = `at least ${rangeText(keptRevision, revision)} of ${labelOf(other)}`;
+    const message = `at least the writes after revision ${keptRevision} in ${labelOf(other)}, which has revision ${revision}`;
     return { certainty: 'lost', message };
   }
-  if (isAhead || revision <= keptRevision) return surplusAfter(keptRevision, other, revision);
-  // Only the raft log of the kept data can have the revisions in between.
+  if (isAhead) return surplusAfter(keptRevision, other, revision);
   if (isWithinRaftLog(other, kept)) return undefined;
+  if (revision <= keptRevision) return surplusAfter(keptRevision, other, revision);
   return unknownIn(other, 'the raft log of the kept data may end before that revision');
 }
 

@@ -31,6 +31,8 @@ export interface OtherHistory extends History {
   readonly evidence: Evidence;
   /** Clients can still write to it after the account was made. */
   readonly isWritable?: boolean | undefined;
+  /** Why it may have more writes than its revision shows. It completes "because ...". */
+  readonly flaw?: string | undefined;
   /** Completes "They remain in ...". The default follows from the kind and the name. */
   readonly remainsIn?: string | undefined;
 }

@@ -4,16 +4,18 @@ import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { hasV2Data } from '../local-data/v2-data.ts';
+import type { Omission } from '../loss/types.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { DEFAULT_REVISION_BUMP } from '../restore/database/revision-bump.ts';
 import { refused } from '../restore/errors.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
+import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
-import { command } from '../util/quote.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
+import { sourceChoices } from './decide/history.ts';
 import { isRunning, lostHostsOf, othersOf } from './decide/members.ts';
 import type { ConfirmedRebuild, GatheredFacts, OldCluster } from './decide/types.ts';
 import { checkHost } from './host/local-member.ts';
@@ -22,7 +24,7 @@ import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/serv
 import { checkLogin } from './login.ts';
 import { checkDiskSpace, fillsQuota, quotaOf } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
-import { chooseSource, revisionReached, type SourceRequest } from './source.ts';
+import { chooseSource, newestBackupIn, type SourceRequest } from './source.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './types.ts';
 
@@ -42,10 +44,11 @@ export interface Proposal {
     readonly seen: bigint;
     readonly bump: bigint | undefined;
   };
-  /** The raft log entries that are lost because no etcd binary can apply them. */
-  readonly dropped: { readonly entries: number; readonly reason: string } | undefined;
-  /** What is damaged or missing in the raft log. */
-  readonly flaws: readonly string[];
+  /** How many raft log entries are lost because no etcd binary can apply them. */
+  readonly droppedEntries: number;
+  readonly raftLogLoss: readonly Omission[];
+  /** What the choice of a backup or a time has found. They are among the notes too. */
+  readonly sourceNotes: readonly string[];
   /** The files with settings that will change. */
   readonly edits: readonly string[];
   readonly notes: readonly string[];
@@ -88,7 +91,7 @@ export async function proposeRebuild(
     if (planned?.member.hasData === true && planned.member.dataDir !== member.dataDir && request.named === '')
       throw refused(
         `${planned.member.dataDir} has data of etcd that was not compared, and may be the newest`,
-        `name the source: ${command('--from-data-dir', planned.member.dataDir)}, or --latest`,
+        `name the source: ${sourceChoices({ dataDir: planned.member.dataDir, newestBackup: newestBackupIn(context) })}`,
       );
     const { summary, request: built, survivor } = prepared;
     const entries = survivor?.lostEntries ?? 0;
@@ -102,6 +105,7 @@ export async function proposeRebuild(
     });
     const access = await situation.probe.accessTo(situation.current.clusterId);
     const previewOptions = { keyPrefix: cluster.keyPrefix, names: 0, timeoutMs: PREVIEW_TIMEOUT_MS, store: request.options.store };
+    const { shortfall, notes: choiceNotes = [] } = prepared.chosen ?? {};
     const revisions = revisionsOf(situation, prepared, context);
     return {
       rebuild: {
@@ -137,11 +141,13 @@ export async function proposeRebuild(
               context,
             ),
       revisions,
-      dropped: entries === 0 ? undefined : { entries, reason: survivor!.noEtcd!.reason },
-      flaws: survivor?.log?.warnings ?? [],
+      droppedEntries: entries,
+      raftLogLoss: raftLogLossOf(prepared),
+      sourceNotes: choiceNotes.filter((note) => note !== shortfall),
       edits,
       notes: prepared.notes,
       warnings: [
+        ...(shortfall === undefined ? [] : [shortfall]),
         ...skipped,
         ...hostWarnings,
         ...login,

@@ -1,5 +1,6 @@
 /** Stops the old member of this host, and adds it to the cluster that was recovered on another. */
 import { isIPv6 } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { asError, usageError, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
@@ -7,11 +8,16 @@ import { hex } from '../etcd/ids.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { Succession } from '../format/succession.ts';
 import { findFreshStartObstacle } from '../local-data/data-dir.ts';
+import { lossLines } from '../loss/account.ts';
+import type { LossAccount } from '../loss/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { findObstacles } from '../member/replace/local/obstacles.ts';
 import { inspectDisk } from '../restore/candidates/collect.ts';
 import { formatSurvivorArg } from '../restore/candidates/survivor-arg.ts';
 import { refused } from '../restore/errors.ts';
+import { readAccount } from '../restore/loss/compare.ts';
+import { readDiskCopy, unreadableCopy } from '../restore/loss/copies.ts';
+import type { DataCopy } from '../restore/loss/types.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { findJoinRefusal } from '../succession/contest.ts';
 import { readSuccession } from '../succession/in-etcd.ts';
@@ -22,10 +28,10 @@ import { wait } from '../util/waiting.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
-import type { GatheredFacts, OldMember, Target } from './decide/types.ts';
+import type { GatheredFacts, JoinDecision, OldMember, Target } from './decide/types.ts';
 import { checkJoinTarget } from './host/join-target.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
-import { listOldData } from './host/old-data.ts';
+import { locateOldData, type MovedData } from './host/old-data.ts';
 import { checkJoinEdits, managerOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, saveJournal } from './journal.ts';
@@ -127,15 +133,29 @@ export async function checkJoin(journal: JoinJournal, situation: Situation | und
   return { edits, warnings };
 }
 
-export async function describeNewer(member: LocalMember, { source }: Succession, signal: AbortSignal): Promise<string | undefined> {
-  const { revision, waiting = 0, time } = (await inspectDisk(member, signal)) ?? {};
-  if (revision === undefined || BigInt(revision) + BigInt(waiting) <= BigInt(source.revision)) return undefined;
-  const ahead = BigInt(revision) - BigInt(source.revision);
-  const parts = [
-    ...(ahead > 0n ? [`revisions ${BigInt(source.revision) + 1n} to ${revision}`] : []),
-    ...(waiting > 0 ? [`${waiting} raft log entries that it has not applied`] : []),
-  ];
-  return `the old data of ${member.name} ${ahead > 0n ? 'has' : 'may have'} writes that the recovered data lacks: ${parts.join(' and ')}, until ${time}`;
+/** The recovered cluster is kept, as far as it continues the old one. The old data of this host is given up. */
+export async function readJoinLoss(
+  moved: MovedData,
+  { endpoint, succession }: Pick<JoinDecision, 'endpoint' | 'succession'>,
+  context: RecoverContext,
+): Promise<LossAccount> {
+  const { signal } = context;
+  const { member } = moved;
+  const oldData = member.hasData ? [await readDiskCopy((await locateOldData(moved)) ?? member, signal)] : [];
+  if (succession === undefined)
+    return readAccount(unreadableCopy('member', `the new cluster on ${hostOf(endpoint)}`, 'it does not run yet'), oldData, signal);
+  const recovered: DataCopy = {
+    history: { kind: 'cluster', name: succession.successor, revision: succession.source.revision },
+    records: { kind: 'member', access: accessAt(context, endpoint), endpoint },
+  };
+  return readAccount(recovered, oldData, signal);
+}
+
+/** At the question, the old member could still be written to, and the new cluster may not have existed. */
+async function renewAccount(journal: JoinJournal, succession: Succession, context: RecoverContext): Promise<void> {
+  const shown = journal.loss;
+  journal.loss = await readJoinLoss(journal, { endpoint: journal.joining.endpoint, succession }, context);
+  if (!isDeepStrictEqual(journal.loss.givenUp, shown?.givenUp)) context.print(`lost  ${lossLines(journal.loss).join('; ')}`);
 }
 
 export function joinSteps({ member, joining, done }: JoinJournal): RecoveryStep<JoinJournal>[] {
@@ -158,10 +178,7 @@ async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): 
   for (let isFirst = true; ; isFirst = false) {
     const target = await readTarget(endpoint, member, known, context);
     if (target.kind === 'barred') throw target.refusal;
-    if (target.kind === 'successor') {
-      journal.newer = await describeNewer(member, target.succession, signal);
-      return [`${target.succession.host} has recovered the cluster`];
-    }
+    if (target.kind === 'successor') return [`${target.succession.host} has recovered the cluster`];
     if (isFirst && journal.survivor !== undefined)
       context.print(
         `\n${member.name} is stopped. If \`recover\` has not started yet, add this to it, so that it compares the data:\n\n    --survivor ${journal.survivor}\n`,
@@ -187,6 +204,7 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
   if (target.kind === 'barred') throw target.refusal;
   if (target.kind !== 'successor')
     throw unrelatedRefusal(endpoint, { ...target, kind: 'unrelated', predecessor: member.identity?.clusterId }, member);
+  await renewAccount(journal, target.succession, context);
   const deadlineMs = performance.now() + context.waitMs;
   for (let failures = 0; ; await wait(POLL_MS, signal)) {
     try {
@@ -215,17 +233,10 @@ async function addAndPromote(journal: JoinJournal, context: RecoverContext): Pro
   try {
     journal.successor = hex(task.preview.clusterId);
     await saveJournal(journal);
-    const { warnings } = await task.run({ print: context.print, confirm: undefined, onStep: () => undefined });
+    const { warnings } = await task.run({ loss: task.preview.loss, print: context.print, confirm: undefined, onStep: () => undefined });
     const joined = `${journal.member.name} has joined cluster ${journal.successor}`;
-    return [joined, ...(await newerDataNotes(journal)), ...warnings.map((warning) => ({ warning }))];
+    return [joined, ...warnings.map((warning) => ({ warning }))];
   } finally {
     await task.close();
   }
-}
-
-async function newerDataNotes(journal: JoinJournal): Promise<StepNote[]> {
-  const [dataDir, walDir] = await listOldData(journal);
-  if (dataDir === undefined || journal.newer === undefined) return [];
-  const save = command('etcd-warden', 'export', dataDir, 'old.db', ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));
-  return [{ warning: `${journal.newer}. \`${save}\` saves it for \`diff\` and \`get --put\`` }];
 }

@@ -11,6 +11,7 @@ import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';
 import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../local-data/files.ts';
 import { stampOf } from '../local-data/moved-away.ts';
+import type { LossAccount, Omission } from '../loss/types.ts';
 import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
@@ -36,6 +37,8 @@ interface JournalBase extends RunProgress {
   readonly movedBefore: readonly string[];
   /** Each file that was changed, with the copy of the original. A file that was created has none. */
   files: { readonly path: string; readonly copy: string | undefined }[];
+  /** What the last screen said is given up. It is set before the first step; journals of earlier releases lack it. */
+  loss?: LossAccount;
   /** When its clients were first started, in epoch milliseconds. */
   clientsStartedMs?: number;
   /** The edits that move etcd to its private address, until they are taken back. */
@@ -44,6 +47,8 @@ interface JournalBase extends RunProgress {
 
 export interface RebuildJournal extends JournalBase, PastRebuild {
   readonly rebuild: Rebuild;
+  /** What is missing in the raft log of the source. Journals of earlier releases lack it. */
+  readonly raftLogLoss?: readonly Omission[];
   restoreRecord?: RestoreRecord;
   /** How many of its keys are etcd-warden's own. */
   ownKeyCount?: number;
@@ -55,9 +60,7 @@ export interface RebuildJournal extends JournalBase, PastRebuild {
 }
 
 export interface JoinJournal extends JournalBase, PastJoin {
-  /** What the old data of the member has that the new cluster lacks. */
-  newer?: string | undefined;
-  /** The `--survivor` value of that data. */
+  /** The `--survivor` value of the member's old data. */
   survivor?: string;
 }
 

@@ -80,6 +80,17 @@ export class AddressProbe {
     return found.filter((each) => each !== undefined);
   }
 
+  get access(): ClusterAccess {
+    return this.#access;
+  }
+
+  /** Returns what responds at one of these addresses, whatever its IDs are. */
+  async sightingAt(clientUrls: readonly string[]): Promise<Sighting | undefined> {
+    await this.sight([{ peerUrls: [], clientUrls }]);
+    const found = await Promise.all(clientUrls.flatMap((url) => this.#sightings.get(url) ?? []));
+    return found.find((each) => each !== undefined);
+  }
+
   /** Returns the records that any responding cluster has. */
   async successions(): Promise<Succession[]> {
     return mergeSuccessions((await this.sight([])).flatMap(({ records = [] }) => records));

@@ -24,6 +24,7 @@ import { AddressProbe, type Recorded } from './old-cluster.ts';
 import type { RebuildRequest } from './rebuild.ts';
 import { healthOf, openLocalReplace, type Replacement } from './repair.ts';
 import { readSituation, type Situation } from './situation.ts';
+import { newestBackupIn } from './source.ts';
 import { storedSuccessions } from './succession.ts';
 import { observeSuccessor, withdrawnOf } from './undo.ts';
 
@@ -63,8 +64,15 @@ export interface Findings {
   proposal?: Proposal;
   /** Set only for a repair. The caller closes its task. */
   replacement?: Replacement | undefined;
-  /** The highest revision of the old cluster that a resume has seen, and where. */
-  reached?: { readonly revision: bigint; readonly where: string };
+  /** Has the responses from the addresses of the old members. */
+  probe?: AddressProbe;
+}
+
+/** Returns a finding that the decision has requested on its way to the plan. */
+export function gathered<Name extends keyof Findings>(findings: Findings, name: Name): NonNullable<Findings[Name]> {
+  const found = findings[name];
+  if (found === undefined) throw new TypeError(`the plan was made without its ${name}`);
+  return found;
 }
 
 /** @throws WardenError the refusal of the decision, or why the source or the host is unfit */
@@ -97,7 +105,8 @@ async function readRecorded(journal: SavedJournal | undefined, context: RecoverC
   return { claims, successions: [...storedSuccessions(context), ...(journal === undefined ? [] : withdrawnOf(journal))] };
 }
 
-async function readHostFacts({ member, journal, controlPlane }: PlanRequest, { inputs, signal }: RecoverContext): Promise<HostFacts> {
+async function readHostFacts({ member, journal, controlPlane }: PlanRequest, context: RecoverContext): Promise<HostFacts> {
+  const { inputs, signal } = context;
   const { name, dataDir, hasData, identity } = member;
   const service = serviceOf(member);
   const launch = await service.readLaunch(signal).catch(() => undefined);
@@ -112,6 +121,7 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, { i
     controlPlane,
     hasLostOldData: journal?.member.hasData === true && (await listOldData(journal)).length === 0,
     hasStores: inputs.stores.length > 0,
+    newestBackup: newestBackupIn(context),
     backedUp: inputs.catalog?.backups.map(({ manifest }) => manifest.clusterId),
   };
 }
@@ -125,6 +135,7 @@ function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverC
   return {
     async situation() {
       const found = await readSituation(member, recorded, context);
+      findings.probe = found.probe;
       return (findings.situation = (await request.fromCluster?.refine(found)) ?? found);
     },
     superseded: () => observeSuperseded(journal!, findings, context),
@@ -173,17 +184,9 @@ async function observeSuperseded(journal: SavedJournal, findings: Findings, give
   const probe = new AddressProbe(journal.member, context);
   const clusters = await probe.describeAgain(journal.rebuild.clusters);
   const old = clusters[0]!;
-  for (const { clusterId, status, memberId } of await probe.sight([]))
-    if (clusterId === old.clusterId && status !== undefined)
-      noteRevision(findings, status.revision, `member ${old.members.find(({ id }) => id === memberId)?.name ?? memberId}`);
-  for (const { id, manifest } of context.inputs.catalog?.backups ?? [])
-    if (manifest.clusterId === old.clusterId) noteRevision(findings, BigInt(manifest.revision), `backup ${id}`);
+  findings.probe = probe;
   const { reads } = await probe.readThrough(old);
   return probe.observe(clusters, reads, { ...findings.recorded, successions: [...journal.earlier, ...findings.recorded.successions] });
-}
-
-function noteRevision(findings: Findings, revision: bigint, where: string): void {
-  if (revision > (findings.reached?.revision ?? 0n)) findings.reached = { revision, where };
 }
 
 async function compareHistories(situation: Situation, { cluster, signal }: RecoverContext): Promise<GatheredFacts['history']> {
@@ -213,12 +216,10 @@ async function watchWrites(
     if (catalog === undefined || clusterId === undefined || !members.some(isUnreachable)) continue;
     const isOwn = clusterId === clusters[0]!.clusterId;
     const writes = await watchStoredWrites(stores, { cluster: catalog.cluster, clusterId, revision: isOwn ? known : 0n }, context);
-    if (writes.state !== 'writing' && writes.state !== 'newer') continue;
+    if (writes.state !== 'writing') continue;
     const { kind, store, revision } = writes.newest;
     const what = kind === 'backup' ? 'a backup' : 'its change log';
-    if (writes.state === 'writing')
-      return { writing: { clusterId, evidence: `store ${store} has just received ${what} at revision ${revision}` } };
-    if (isOwn) noteRevision(findings, revision, `${what} in store ${store}`);
+    return { writing: { clusterId, evidence: `store ${store} has just received ${what} at revision ${revision}` } };
   }
   return { writing: undefined };
 }

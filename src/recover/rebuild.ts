@@ -5,6 +5,7 @@ import { hex } from '../etcd/ids.ts';
 import { decodeRestoreRecord } from '../format/restore-record.ts';
 import type { RestoreRecord } from '../format/types.ts';
 import { hasData } from '../local-data/data-dir.ts';
+import type { LossAccount } from '../loss/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readIdentity } from '../platform/instances/list.ts';
 import { checkRestored, type RestoredCheck } from '../restore/check/check.ts';
@@ -96,9 +97,11 @@ export function rebuildSteps(
 }
 
 async function build(journal: RebuildJournal, request: SourceRequest, context: RecoverContext): Promise<StepNote[]> {
+  const { loss } = journal;
+  if (loss === undefined) throw new TypeError('no data is moved aside without an account');
   journal.successor = successorOf(alone(journal.member), journal.rebuild);
   await saveJournal(journal);
-  const { record, notes } = await buildMember(journal, request, context);
+  const { record, notes } = await buildMember({ ...journal, loss }, request, context);
   journal.restoreRecord = record;
   return notes;
 }
@@ -109,7 +112,7 @@ export function successorOf(initialCluster: string, { token }: Pick<Rebuild, 'to
 
 /** Builds the data directory from the confirmed source, unless an earlier run has. etcd must be stopped. */
 export async function buildMember(
-  journal: MovedData & Pick<RebuildJournal, 'member' | 'rebuild'>,
+  journal: MovedData & Pick<RebuildJournal, 'member' | 'rebuild'> & { readonly loss: LossAccount },
   request: SourceRequest,
   context: RecoverContext,
 ): Promise<{ readonly record: RestoreRecord; readonly notes: StepNote[] }> {
@@ -133,7 +136,7 @@ export async function buildMember(
           `the last ${survivor.lostEntries} raft log entries would be lost, because ${survivor.noEtcd.reason}`,
           'run the same command again, with --etcd and an etcd binary of the same release',
         );
-      const performed = await performRestore(prepared, [], context);
+      const performed = await performRestore(prepared, { stores: [], loss: journal.loss }, context);
       record = performed.built.record;
       warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));
     } finally {

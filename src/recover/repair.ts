@@ -43,6 +43,7 @@ export async function openLocalReplace(
     dataMoved: false,
     waitMs,
     platform,
+    loss: journal.loss,
   };
   const reaching = withCluster(context, { ...cluster, endpoints, discover: true });
   return { request, task: await openReplace(request, reaching, { timing: { pollMs: POLL_MS } }) };

@@ -12,7 +12,8 @@ import { parseInitialCluster } from '../restore/identity.ts';
 import { openBase } from '../restore/prepare.ts';
 import type { Sighting } from '../succession/sightings.ts';
 import type { RecoverContext } from './context.ts';
-import type { OldCluster, SituationFacts } from './decide/types.ts';
+import { othersOf } from './decide/members.ts';
+import type { OldCluster, OldMember, SituationFacts } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
@@ -24,6 +25,8 @@ export interface Situation extends SituationFacts, Reads {
   /** Undefined if this host has no readable database. */
   readonly disk: DataDirectory | undefined;
   readonly current: OldCluster;
+  /** The hosts that `initial-cluster` or the newest backup names, and `current` does not list. */
+  readonly unlisted: readonly OldMember[];
   /** The members of `current` that respond. */
   readonly sightings: readonly Sighting[];
   /** The highest revision that this host's disk or a responding member has. */
@@ -83,9 +86,12 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
           isIntact: disk.log !== undefined && disk.warnings.length === 0,
           differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
         };
+  const unlisted = await describeUnlisted([...configured, ...inBackup], { member, probe, current });
   return {
     ...(await probe.observe([current], reads, recorded)),
     stored,
+    unlisted,
+    twins: unlisted.filter(({ state }) => state === 'responds'),
     own,
     reported,
     runsOnDeletedFiles: !member.hasData && (localRevision ?? 0n) > 1n,
@@ -98,6 +104,25 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     quorum,
     revision,
   };
+}
+
+/** A manual restore, or `--force-new-cluster`, removes the other members from the list, but does not stop them. */
+async function describeUnlisted(
+  named: readonly ListedMember[],
+  { member, probe, current }: Pick<Situation, 'member' | 'probe' | 'current'>,
+): Promise<OldMember[]> {
+  // All pods of a StatefulSet are read and stopped anyway.
+  if (member.pod !== undefined) return [];
+  const listed = othersOf([current]);
+  const unlisted: OldMember[] = [];
+  for (const other of othersOf([await probe.describe(current.clusterId, named)])) {
+    const memberId = (await probe.sightingAt(other.clientUrls))?.memberId;
+    const isSame = ({ id, name, peerUrls }: OldMember): boolean =>
+      id === memberId || name === other.name || peerUrls.some((url) => other.peerUrls.includes(url));
+    const isThisHost = other.name === member.name || other.clientUrls.includes(member.clientUrl);
+    if (!isThisHost && !listed.some(isSame)) unlisted.push(other);
+  }
+  return unlisted;
 }
 
 export function listedFrom({ isLearner, ...member }: StoredMember): ListedMember {

@@ -1,5 +1,5 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../local-data/mounts.ts';
@@ -7,16 +7,17 @@ import { checkDisk, isUnreadable } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
-import { chooseBackup } from '../restore/choose-backup.ts';
+import { chooseBackup, isEligible } from '../restore/choose-backup.ts';
 import { refused } from '../restore/errors.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../restore/from-data/data-dir-source.ts';
 import { lastPoint } from '../restore/from-data/inspect.ts';
+import { fixedSourceOf, revisionReached } from '../restore/loss/prepared.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
 import type { DatabaseSink } from '../restore/types.ts';
-import { command } from '../util/quote.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
+import { sourceChoices } from './decide/history.ts';
 import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
 import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
@@ -137,7 +138,7 @@ async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest
   if (foreign !== undefined)
     throw refused(
       `it is unclear which data is right for ${member.dataDir}: ${foreign.doubts.at(-1)}`,
-      `name the source: ${command('--from-data-dir', member.pod?.claim ?? member.dataDir)} for that data, or --latest for the backup`,
+      `name the source: ${sourceChoices({ dataDir: member.pod?.claim ?? member.dataDir, newestBackup: newestBackupIn(context) })}`,
     );
   return ranked;
 }
@@ -164,12 +165,6 @@ function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation
     const whole = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
     return unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }];
   });
-}
-
-/** Returns the revision of the source. For a raft log it is an estimate: nearly every entry creates one revision. */
-export function revisionReached({ request, summary, chosen, survivor }: PreparedRestore): bigint {
-  const applied = BigInt((survivor?.log?.unapplied ?? 0) - (survivor?.lostEntries ?? 0));
-  return chosen?.recoveryPoint?.revision ?? request.content.revision ?? (summary?.head.revision ?? 0n) + applied;
 }
 
 /** @param candidate undefined if this host has no data at all */
@@ -230,7 +225,7 @@ async function openAndRead(
     if ('member' in source && corrupt !== undefined && !options.acceptSuspect)
       throw refused(
         `the CORRUPT alarm is active in ${source.member.path}, for ${hex(corrupt.memberId) === member.identity?.memberId ? 'this member' : `member ${hex(corrupt.memberId)}`}`,
-        'if you know that this data is right, add --accept-suspect. Otherwise go back to a backup with --latest',
+        `if you know that this data is right, add --accept-suspect. Otherwise go back to a backup: add ${newestBackupIn(context) ?? 'its ID'}`,
       );
     const [refusal] = prepared.refusals;
     if (refusal !== undefined) throw refusal;
@@ -244,19 +239,14 @@ async function openAndRead(
   }
 }
 
-function fix(source: Source, { request, chosen, survivor }: PreparedRestore, { dataDir }: LocalMember): FixedSource {
-  const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
-  if ('member' in source) {
-    const { reconstruction } = survivor!;
-    const { path, walDir, onto = reconstruction?.backup } = source.member;
-    return { kind: 'disk', path, walDir, onto, revision, reconstruction };
-  }
-  if ('file' in source) {
-    const path = resolve(source.file);
-    // An etcd that keeps crashing writes to its own database at each start.
-    return { kind: 'file', path, identity: isWithin(path, join(dataDir, 'member')) ? undefined : request.source.identity, revision };
-  }
-  const { id, asOfMs } = request.source.backup!;
-  const time = new Date(chosen?.timeBracket?.before?.timeMs ?? asOfMs).toISOString();
-  return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };
+function fix(source: Source, prepared: PreparedRestore, { dataDir }: LocalMember): FixedSource {
+  const fixed = fixedSourceOf(source, prepared);
+  // An etcd that keeps crashing writes to its own database at each start.
+  if (fixed.kind === 'file' && isWithin(fixed.path, join(dataDir, 'member'))) return { ...fixed, identity: undefined };
+  return fixed;
+}
+
+/** Returns the argument that names the newest backup in advice. `--latest` would mean another one after the next backup. */
+export function newestBackupIn({ inputs: { catalog } }: RecoverContext): string | undefined {
+  return catalog?.backups.findLast(isEligible)?.id;
 }

@@ -1,22 +1,10 @@
 /** What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings. */
-import type { Reconstruction } from '../restore/from-data/reconstruction.ts';
+import type { FixedSource } from '../restore/loss/source.ts';
 import type { ConfirmedRebuild } from './decide/types.ts';
 import type { Pod } from './kubeadm/manifests.ts';
 import type { RebuildFacts } from './kubeadm/rebuild.ts';
 
-/** Names the same data in every run. */
-export type FixedSource =
-  | {
-      readonly kind: 'disk';
-      readonly path: string;
-      readonly walDir: string | undefined;
-      readonly onto: string | undefined;
-      readonly reconstruction?: Reconstruction | undefined;
-      readonly revision: string | undefined;
-    }
-  | { readonly kind: 'backup' | 'changes'; readonly id: string; readonly revision: string | undefined; readonly time: string }
-  /** `identity` is undefined for this member's own database. */
-  | { readonly kind: 'file'; readonly path: string; readonly identity: string | undefined; readonly revision: string | undefined };
+export type { FixedSource };
 
 export interface Rebuild extends ConfirmedRebuild {
   readonly source: FixedSource;

@@ -4,6 +4,7 @@ import { withMember } from '../etcd/client/member-client.ts';
 import { ownKeys } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
+import type { Omission } from '../loss/types.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import type { RebuildJournal } from './journal.ts';
@@ -68,4 +69,13 @@ export async function countWrites(
   };
   await scanKeys(accessAt(context, member.localUrl), [ZERO, ZERO], visit, context.signal);
   return { written, deleted: Math.max(0, restoreRecord!.keyCount - ownKeyCount - kept), examples };
+}
+
+/** Names the keys for the account of an undo. */
+export function writtenOmissionsOf(keys: WrittenKeys | undefined): Omission[] {
+  if (keys === undefined || keys.written + keys.deleted === 0) return [];
+  const { written, deleted, examples } = keys;
+  const counts = `clients have written ${written} ${written === 1 ? 'key' : 'keys'} and deleted ${deleted} in the new cluster`;
+  const more = written > examples.length ? ` (${written - examples.length} more)` : '';
+  return [{ certainty: 'lost', message: written === 0 ? counts : `${counts}: ${examples.join(', ')}${more}` }];
 }

@@ -6,6 +6,7 @@ import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import { displayKey } from '../inspect/display/text.ts';
+import type { LossAccount } from '../loss/types.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
 import { buildMembers } from './build.ts';
@@ -15,13 +16,19 @@ import type { BuildResult, NewCluster } from './types.ts';
 
 export interface PerformedRestore {
   readonly built: BuildResult;
+  /** What the operator has seen. Null if the directories have no data to replace. */
+  readonly loss: LossAccount | null;
   /** Names of the stores that have the restore record. */
   readonly announced: readonly string[];
   readonly warnings: readonly string[];
 }
 
 /** @throws WardenError the first refusal, before anything is changed */
-export async function performRestore(prepared: PreparedRestore, stores: readonly Store[], context: JobContext): Promise<PerformedRestore> {
+export async function performRestore(
+  prepared: PreparedRestore,
+  { stores, loss }: Pick<PerformedRestore, 'loss'> & { readonly stores: readonly Store[] },
+  context: JobContext,
+): Promise<PerformedRestore> {
   const [refusal] = prepared.refusals;
   if (refusal !== undefined) throw refusal;
   const built = await buildMembers(prepared.request, context).catch((error: unknown) => {
@@ -34,6 +41,7 @@ export async function performRestore(prepared: PreparedRestore, stores: readonly
   );
   return {
     built,
+    loss,
     announced,
     warnings: [
       ...skipped,
@@ -55,7 +63,11 @@ function localPeerUrlWarnings({ members }: NewCluster): string[] {
 }
 
 /** The restore is already complete, so a store that cannot be written causes only a warning. */
-async function announce({ record }: BuildResult, stores: readonly Store[], context: JobContext): Promise<Omit<PerformedRestore, 'built'>> {
+async function announce(
+  { record }: BuildResult,
+  stores: readonly Store[],
+  context: JobContext,
+): Promise<Pick<PerformedRestore, 'announced' | 'warnings'>> {
   const { logger } = context;
   if (record.source.backup === undefined) return { announced: [], warnings: [] };
   const { cluster = '' } = record.source;

@@ -105,7 +105,7 @@ export class RevisionChain {
 
   #event({ deleted, record }: WatchEvent): Break | undefined {
     const { key, modRevision, lease } = parseKeyValue(record);
-    if (modRevision <= this.#last) return this.#compare(modRevision, deleted, key, record);
+    if (modRevision <= this.#last) return this.#compare(modRevision, { deleted, record });
     if (this.#compared !== undefined) {
       // Readers of the change log compare these fingerprints with what they have read so far.
       const earlier = this.#tail.records;
@@ -128,12 +128,11 @@ export class RevisionChain {
   }
 
   /** Old etcd releases can send events twice, so each revision is compared only once. */
-  #compare(main: bigint, deleted: boolean, key: Buffer, record: Buffer): Break | undefined {
+  #compare(main: bigint, event: WatchEvent): Break | undefined {
     // etcd may have only part of the revision at which it compacted.
     if (this.#compared === undefined || main <= this.#compared || main < this.#oldest) return undefined;
     this.#compared = main;
-    const value = deleted ? encodeKeyValue({ ...EMPTY, key }) : Buffer.from(record);
-    const first = { main, key: encodeRevision({ main, sub: 0n, tombstone: deleted }), value };
+    const first = firstRecordOf(event);
     if (this.#tail.contradicts(first)) return { reason: 'other-history', last: this.#last, next: main, differs: true };
     this.#tail.add([first]);
     return undefined;
@@ -164,6 +163,13 @@ export class RevisionChain {
     this.#firsts = [];
     this.#leases.clear();
   }
+}
+
+/** Returns the record that etcd's database has for this event, if it is the first of its revision. */
+export function firstRecordOf({ deleted, record }: WatchEvent): FirstRecord {
+  const { key, modRevision: main } = parseKeyValue(record);
+  const value = deleted ? encodeKeyValue({ ...EMPTY, key }) : Buffer.from(record);
+  return { main, key: encodeRevision({ main, sub: 0n, tombstone: deleted }), value };
 }
 
 const EMPTY = { createRevision: 0n, modRevision: 0n, version: 0n, value: Buffer.alloc(0), lease: 0n, unknown: [] } as const;

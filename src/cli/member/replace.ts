@@ -10,6 +10,7 @@ import type { StepDone } from '../../member/procedure.ts';
 import type { ReplaceOutcome } from '../../member/replace/step-loop.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { choiceOption, durationOption, firstGiven } from '../options.ts';
+import { lostText, showBeforeActing } from '../output/loss.ts';
 import { confirm } from '../output/prompt.ts';
 import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
@@ -40,12 +41,13 @@ export async function confirmAndReplace(invocation: MemberInvocation, request: R
     const dryRun = options.dryRun === true;
     if (dryRun) return planCommandResult(request, preview, dryRun);
     if (refused) return await withNextSteps(planCommandResult(request, preview, dryRun), invocation);
-    if (!json && !(options.yes === true && options.quiet === true)) output.err(render(planText(request, preview), output.errWidth));
+    if (!json) showBeforeActing(invocation, planText(request, preview), preview.loss);
     const what = `${preview.underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`;
     await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new ID. No data is deleted.`);
     const done: StepDone[] = [];
     const result = await task
       .run({
+        loss: preview.loss,
         print: (text) => output.err(render(verbatim(text), output.errWidth)),
         // --yes does not confirm that the old data has been moved away.
         confirm: json ? undefined : prompt,
@@ -98,6 +100,7 @@ function planText({ cluster }: ReplaceRequest, preview: ReplacePreview): Text {
     `cluster ${cluster} (${hex(clusterId)}): ${underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`,
     symptoms.map(({ code, message }) => `broken (${code}): ${message}`),
     gatesText(gates, 'refused', 'overridden', 'warned'),
+    refusedBy(gates).length === 0 && lostText(preview.loss),
     refusedBy(gates).length === 0 &&
       stepsText(
         steps.map(({ by, what, command = [] }) => ({ title: `${by === 'operator' ? 'you: ' : ''}${what}`, commands: [command].flat() })),
@@ -123,6 +126,7 @@ function resultJson(
     member: { name: member, id: memberId === undefined ? null : hex(memberId) },
     underWay,
     symptoms,
+    loss: preview.loss,
     gates: gatesJson(gates),
     platform: managedBy?.platform ?? null,
     plan: outcome === 'refused' || outcome === 'by-hand' ? [] : plan,

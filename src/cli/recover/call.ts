@@ -1,17 +1,16 @@
-/** What the modes of `recover` share: the confirmation, the run, and the form of the result. */
+/** What the modes of `recover` share: the screen, the confirmation, and the form of the result. */
 import { ERRORS, type WardenError } from '../../errors.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';
-import { hasStoppedHost } from '../../recover/decide/progress.ts';
 import type { OldCluster, OldMember } from '../../recover/decide/types.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
-import { retireJournal, type SavedJournal, saveJournal } from '../../recover/journal.ts';
-import type { Findings } from '../../recover/plan.ts';
-import { type RecoveryStep, runSteps, withHostState } from '../../recover/steps.ts';
+import type { HostRun } from '../../recover/run/perform.ts';
 import { type Step, stepJson } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
+import { lostRow, showBeforeActing } from '../output/loss.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { flagOf } from '../options.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
@@ -20,14 +19,8 @@ import { fields, labelled, render, type Text } from '../output/text.ts';
 import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 
-export interface Call {
+export interface Call extends HostRun {
   readonly invocation: RecoverInvocation;
-  readonly context: RecoverContext;
-  /** As it is now. */
-  readonly member: LocalMember;
-  /** Of the last recovery or join on this host. */
-  readonly journal: SavedJournal | undefined;
-  readonly findings: Findings;
 }
 
 /** What a screen and a result need of a call. */
@@ -72,7 +65,8 @@ export interface Screen {
   /** What to try instead. It comes before everything else. */
   readonly first?: string | undefined;
   readonly headline: string;
-  /** What was found, which data is used, and what is lost. */
+  /** Its row follows those that say what was found, and which data is used. */
+  readonly loss: LossAccount;
   readonly facts: readonly (readonly [name: string, value: Text])[];
   readonly details?: Text;
   readonly warnings: readonly string[];
@@ -80,20 +74,22 @@ export interface Screen {
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-function screenText({ first, headline, facts, details, warnings, steps }: Screen): Text {
+function screenText({ first, headline, facts, loss, details, warnings, steps }: Screen): Text {
+  const lostAt = facts.findLastIndex(([name]) => name === 'found' || name === 'data') + 1;
+  const rows = facts.toSpliced(lostAt, 0, lostRow(loss));
   const plan = steps.map(({ title }, index) => `${`${index + 1}.`.padEnd(steps.length > 9 ? 3 : 2)} ${title}`);
   return [
     first !== undefined && [labelled('note', [first]), ''],
     headline,
     '',
-    fields([...facts, ['steps', plan.length === 0 ? undefined : plan]]),
+    fields([...rows, ['steps', plan.length === 0 ? undefined : plan]]),
     '',
     details,
     labelled('warning', warnings),
   ];
 }
 
-function jsonOf({ member, context, invocation }: Subject, { action, steps, json }: Screen): Record<string, unknown> {
+function jsonOf({ member, context, invocation }: Subject, { action, steps, json, loss }: Screen): Record<string, unknown> {
   const { name, platform, dataDir } = member;
   return {
     action,
@@ -101,6 +97,7 @@ function jsonOf({ member, context, invocation }: Subject, { action, steps, json 
     cluster: context.cluster.name,
     member: { name, platform, dataDir },
     ...json,
+    loss,
     plan: steps.map((step) => ({ step: step.name, what: step.title })),
   };
 }
@@ -137,7 +134,7 @@ export async function ask(
       },
       text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
     };
-  if (!json && !(options.yes === true && options.quiet === true)) output.err(render(screenText(screen), output.errWidth));
+  if (!json) showBeforeActing(invocation, screenText(screen), screen.loss);
   const readInput = json || options.yes === true ? undefined : terminalInput(context.signal);
   if (refusal !== undefined && readInput !== undefined) {
     // This clears the progress line.
@@ -158,27 +155,6 @@ export function stepProgressOf({ context, output, options }: RecoverInvocation):
     if (event.finished !== true || output.live || options.quiet === true) context.progress(event);
     else output.err(render(event.message, output.errWidth));
   };
-}
-
-/** Runs the steps that are left. A new journal replaces that of the last run. */
-export async function perform<Journal extends SavedJournal>(
-  call: Call,
-  journal: Journal,
-  steps: readonly RecoveryStep<Journal>[],
-): Promise<ProcedureOutcome> {
-  const { invocation, context } = call;
-  if (call.journal !== undefined && call.journal !== journal) {
-    journal.wasStopped = hasStoppedHost(call.journal);
-    await retireJournal(call.journal);
-  }
-  journal.flags ??= context.flagsFor?.('recover');
-  const progress = stepProgressOf(invocation);
-  const outcome = await runSteps(steps, journal, { ...context, progress }).catch(async (error: unknown) => {
-    throw await withHostState(error, journal.member, journal, true);
-  });
-  journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
-  await saveJournal(journal);
-  return outcome;
 }
 
 export interface Ending {

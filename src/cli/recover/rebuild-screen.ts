@@ -1,35 +1,29 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
 import type { Proposal } from '../../recover/assess.ts';
 import { hasApiServer } from '../../recover/decide/order.ts';
-import { othersOf } from '../../recover/decide/members.ts';
 import type { OldCluster, RebuildDecision } from '../../recover/decide/types.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
 import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
+import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.ts';
 import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
-import { lossSentences, reconstructionText } from '../../restore/from-data/reconstruction.ts';
-import { formatDurationShort } from '../../util/units.ts';
-import type { Text } from '../output/text.ts';
+import { reconstructionText } from '../../restore/from-data/reconstruction.ts';
+import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
 import { type Call, clusterJson, membersText, type Screen, START_MAY_SUFFICE } from './call.ts';
-
-const V2_LOSS =
-  'ALL DATA OF THE v2 API, which only the old data directory keeps. If an old member still responds, save it first: `curl ENDPOINT/v2/keys?recursive=true`';
 
 const EVICTION =
   'a node that cannot reach the recovered API server CAN LOSE ITS PODS, by default 5 minutes after the control plane starts. Be ready to correct the load balancer or the workers';
 
 export function rebuildScreen(
-  call: Call,
+  call: Pick<Call, 'invocation' | 'context' | 'member'>,
   decision: RebuildDecision,
-  proposal: Proposal,
-  steps: Screen['steps'],
-  move?: RebuildJournal['moved'],
+  { proposal, steps, move, loss }: Pick<PreparedRebuild, 'proposal' | 'steps' | 'move' | 'loss'>,
 ): Screen {
   const { invocation, context, member } = call;
-  const { rebuild, ranked, revisions, dropped, edits } = proposal;
+  const { rebuild, ranked, revisions, droppedEntries, edits } = proposal;
   const { clusters, undeclared, startMaySuffice } = decision;
   const preview = proposal.preview && previewResult('summary', invocation, proposal.preview, context.inputs);
   const { controlPlane } = rebuild;
@@ -49,13 +43,13 @@ export function rebuildScreen(
           ranked !== undefined && ranked.sources.length > 1 && isBest(ranked, rebuild.source) && ranked.why,
         ],
       ],
-      ['lost', lossText({ ...proposal, clusters }, member.dataDir, context.now())],
       ['kubeadm', controlPlane === undefined ? move && describeMove(move.oldServer, move.server) : describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
       ['nodes', hasApiServer(member) ? EVICTION : undefined],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
     ],
-    details: proposal.preview?.compared !== undefined && [preview?.text, ''],
+    loss,
+    details: [proposal.preview?.compared !== undefined && [preview?.text, ''], labelled('note', proposal.sourceNotes)],
     warnings: [...proposal.warnings, ...unlisted],
     steps,
     json: {
@@ -63,7 +57,7 @@ export function rebuildScreen(
       quorum: decision.quorum === 'yes',
       mustDeclareLost: undeclared.map(({ name }) => name),
       source: { ...sourceJson(rebuild.source), revision: String(revisions.source) },
-      droppedEntries: dropped?.entries ?? 0,
+      droppedEntries,
       revisionsGoBack: goesBack(proposal),
       edits,
       notes: [...(startMaySuffice ? [START_MAY_SUFFICE] : []), ...proposal.notes],
@@ -75,33 +69,21 @@ export function rebuildScreen(
 }
 
 /** The source is the confirmed one. What was found, and what is lost, is as of now. */
-export function continuingScreen(
-  { context, findings }: Call,
-  decision: RebuildDecision,
-  journal: RebuildJournal,
-  steps: Screen['steps'],
-): Screen {
+export function continuingScreen(decision: RebuildDecision, journal: RebuildJournal, { steps, loss, warnings }: PreparedResume): Screen {
   const { member, stamp, rebuild, restoreRecord } = journal;
-  const { source, dropsLog } = rebuild;
+  const { source } = rebuild;
   const { clusters } = decision;
   const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? rebuild.revision ?? source.revision;
-  const { reached } = findings;
-  const isBehind = reached !== undefined && revision !== undefined && reached.revision > BigInt(revision);
-  const revisions = { source: BigInt(revision ?? 0), seen: reached?.revision ?? 0n };
-  const since = [
-    ...(dropsLog ? ['the last raft log entries, which no etcd binary could apply'] : []),
-    ...(isBehind ? [`all writes after revision ${revision}: ${reached.where} has revision ${reached.revision}`] : []),
-  ];
   return {
     action: 'rebuild',
     headline: `Continue the recovery on ${member.name} that started at ${stamp}.`,
     facts: [
       ...(journal.mayHaveServed === true ? [] : foundFacts(decision)),
       ['data', `${sourceText(source, revision)}, as confirmed then`],
-      ['lost', lossText({ rebuild, clusters, flaws: [], revisions, since }, member.dataDir, context.now())],
       ['nodes', hasApiServer(member) ? EVICTION : undefined],
     ],
-    warnings: [],
+    loss,
+    warnings,
     steps,
     json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
   };
@@ -156,54 +138,11 @@ function isBest({ best }: RankedSources, source: FixedSource): boolean {
   return best?.kind === source.kind && (source.kind !== 'disk' || source.onto === undefined);
 }
 
-interface Loss extends Pick<Proposal, 'rebuild' | 'flaws'>, Partial<Pick<Proposal, 'dropped' | 'preview'>> {
-  /** What a resume knows beyond its source. */
-  readonly since?: readonly string[];
-  readonly clusters: readonly OldCluster[];
-  readonly revisions: Pick<Proposal['revisions'], 'source' | 'seen'>;
-}
-
-export function lossText(loss: Loss, dataDir: string, now: Date): Text {
-  const { only, without, losesV2 } = loss.rebuild;
-  const losses = [
-    ...(loss.since ?? []),
-    ...[lostWritesOf(loss, dataDir, now)].flat(),
-    only.length > 0 && `all keys outside ${only.join(', ')}`,
-    without.length > 0 && `all keys under ${without.join(', ')}`,
-    losesV2 === true && V2_LOSS,
-  ].filter(Boolean);
-  return losses.length > 0 ? losses : 'no write';
-}
-
-function lostWritesOf(
-  { rebuild: { source }, clusters, dropped, preview, flaws, revisions }: Loss,
-  dataDir: string,
-  now: Date,
-): string | (string | false)[] {
-  if (source.kind === 'file' && source.identity === undefined) return 'the last writes, which were only in the unreadable raft log';
-  if (source.kind === 'file') return `all writes since the file was saved${preview?.compared === undefined ? '' : '; see below'}`;
-  if (source.kind !== 'disk') {
-    const age = formatDurationShort(Math.max(0, now.getTime() - Date.parse(source.time)));
-    return `all writes of the last ${age}${preview?.compared === undefined ? ', if there were any' : '; see below'}`;
-  }
-  const others = othersOf(clusters).flatMap(({ name, learner }) => (learner ? [] : [name]));
-  const isOlder = source.path !== dataDir || source.revision !== undefined;
-  return [
-    ...flaws,
-    ...lossSentences(source.reconstruction),
-    dropped !== undefined &&
-      `the last ${dropped.entries === 1 ? 'raft log entry' : `${dropped.entries} raft log entries`}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
-    isOlder &&
-      `all writes after revision ${revisions.source}${revisions.seen > revisions.source ? `; the cluster has reached ${revisions.seen}` : ', if there were any'}`,
-    !isOlder && others.length > 0 && `writes that reached ${others.join(', ')} but not this member, if there were any`,
-  ];
-}
-
 function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean {
   return source + bump < seen;
 }
 
-function clientsText({ member }: Call, proposal: Proposal): Text {
+function clientsText({ member }: Pick<Call, 'member'>, proposal: Proposal): Text {
   const { source, seen, bump } = proposal.revisions;
   const stopped = [...(member.pods.length > 0 ? ['the control plane of this host'] : []), ...(member.units ?? []), ...member.dependents];
   const scope = stopped.length === 0 ? 'recover cannot stop them' : `recover stops only ${stopped.join(', ')}`;

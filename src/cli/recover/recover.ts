@@ -2,21 +2,9 @@
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, usageError, WardenError } from '../../errors.ts';
-import { listInstances } from '../../platform/instances/list.ts';
-import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../../recover/control-plane.ts';
-import { hasStoppedHost, isUnfinished } from '../../recover/decide/progress.ts';
-import {
-  chooseInstance,
-  findConnection,
-  isManaged,
-  readLocalMember,
-  refuseMaskedUnit,
-  withLocalTls,
-} from '../../recover/host/local-member.ts';
-import { readJournal, withHostLock } from '../../recover/journal.ts';
 import { type PlanRequest, planRun } from '../../recover/plan.ts';
+import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
-import { HostStateError, withHostState } from '../../recover/steps.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { refused } from '../../restore/errors.ts';
 import type { CommandResult } from '../command.ts';
@@ -25,7 +13,7 @@ import { firstGiven } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { restore } from '../restore/restore.ts';
 import { settingsForFile, withCatalog } from '../selection.ts';
-import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, asRestore } from './call.ts';
+import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, asRestore, stepProgressOf } from './call.ts';
 import { type Backups, openContext, withReachableStores } from './context.ts';
 import { join } from './join.ts';
 import { rebuild, requestOf, resume } from './rebuild.ts';
@@ -59,69 +47,26 @@ function refuseMixedModes(invocation: RecoverInvocation): void {
 async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<CommandResult> {
   const { options, loaded, context } = invocation;
   const { signal } = context;
-  const all = await listInstances(signal);
-  const chosen = await chooseInstance(
-    all,
-    {
+  const hasFile = loaded.config.file !== undefined;
+  const hasDefaultEndpoints = !hasFile && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
+  const request: HostRequest = {
+    wanted: {
       name: options.member,
       dataDir: options.dataDir,
       clusterIds: backups.catalog && clusterIdsOf(backups.catalog),
       endpoints: loaded.hasConnection ? settings.endpoints : [],
     },
-    signal,
-  );
-  const mayRebuild = options.join === undefined && options.platform?.toLowerCase() !== 'systemd';
-  const instance = chosen !== undefined && mayRebuild && (await isLeftover(chosen, signal)) ? undefined : chosen;
-  const newHost = instance === undefined && mayRebuild && (await hasKubeadm()) ? await readNewHostMember() : undefined;
-  if (newHost === undefined) await refuseMaskedUnit(instance, signal);
-  if (instance !== undefined && !isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
-  const own = instance ?? newHost;
-  if (own === undefined) return printPlan(invocation, 'this host has no etcd unit or static pod');
-  if (process.geteuid?.() !== 0) throw refused(`only root can stop ${own.label} and replace its data`, 'run the command with sudo');
-  const needsControlPlane =
-    mayRebuild && own.platform === 'kubeadm' && own.unit === 'etcd' && (own === newHost || (await isControlPlaneUnusable()));
-  const { connection = needsControlPlane ? connectionIn() : undefined, obstacle } =
-    instance === undefined ? {} : await findConnection(instance, settings);
-  const hasTls = settings.tls?.caFile !== undefined || settings.tls?.certFile !== undefined;
-  if (connection === undefined && !loaded.hasConnection)
-    throw refused(`cannot connect to ${own.label}, because ${obstacle}`, 'add --endpoints, --cacert, --cert and --key');
-  const { endpoints, ...tls } = connection ?? {};
-  // Flags may name only the user, or only the other members.
-  const isDefault =
-    loaded.config.file === undefined && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
-  const cluster = {
-    ...settings,
-    ...((!loaded.hasConnection || isDefault) && endpoints !== undefined && { endpoints }),
-    ...(!hasTls && loaded.config.file === undefined && { tls: { ...settings.tls, ...tls } }),
-    ...withLocalTls(settings, connection),
+    mayBuildControlPlane: options.join === undefined && options.platform?.toLowerCase() !== 'systemd',
+    settings,
+    given: { connection: loaded.hasConnection, endpoints: loaded.hasConnection && !hasDefaultEndpoints, configFile: hasFile },
   };
-  const recovering = await openContext(invocation, cluster, backups);
-  const run = async (): Promise<CommandResult> => {
-    const journal = await readJournal(own);
-    const found = instance === undefined ? newHost! : await readLocalMember(instance, { all, connection }, signal);
-    // Units that an unfinished run has stopped are no longer active, and a script no longer shows its flags.
-    const held = isUnfinished(journal) ? journal!.member : found;
-    const units = [...new Set([...(held.units ?? []), ...(found.units ?? [])])];
-    const member = { ...found, units, dependents: found.dependents.length === 0 ? held.dependents : found.dependents };
-    const controlPlane = needsControlPlane ? (own === newHost ? 'new' : 'unusable') : undefined;
-    return decideAndRun({ invocation, context: recovering, member, journal }, { instance, controlPlane }).catch(async (error: unknown) => {
-      const stopping = hasStoppedHost(journal) ? journal : undefined;
-      if (needsControlPlane && member.hasData && stopping === undefined) refuseWithoutReset(error, member.dataDir);
-      if (error instanceof HostStateError || (!signal.aborted && stopping === undefined)) throw error;
-      throw await withHostState(signal.aborted ? signal.reason : error, member, stopping, false);
-    });
-  };
-  return options.dryRun === true ? run() : withHostLock(own, run);
+  const host = await findHost(request, signal);
+  if (host.kind === 'unmanaged') return printPlan(invocation, host.reason);
+  const opened = { invocation, context: await openContext(invocation, host.cluster, backups), stepProgress: stepProgressOf(invocation) };
+  return withHost(host, { dryRun: options.dryRun === true, signal }, (found) => planAndRun({ ...opened, ...found }, host));
 }
 
-/** An operator who cannot go on with a broken control plane tends to reset the node. */
-function refuseWithoutReset(error: unknown, dataDir: string): void {
-  if (!(error instanceof WardenError) || error.code !== 'refused') return;
-  const warning = `Do not reset this node: kubeadm would delete ${dataDir}, which may have the newest data. Copy that directory first`;
-  throw refused(error.message, [error.hint, warning].filter(Boolean).join('. '));
-}
-
-async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
+async function planAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
   const joinHost = options.join?.trim() ?? '';
@@ -134,11 +79,13 @@ async function decideAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanReques
     context,
   );
   const call: Call = { ...given, findings };
-  if (plan.action === 'undo') return undo(call, plan);
+  if (plan.action === 'undo') return undo(call, plan, command);
   if (plan.action === 'join') return join(call, plan, joinHost);
   if (plan.action === 'repair') return repair(call, plan);
   if (plan.action !== 'none')
-    return plan.action === 'resume' && journal?.mode === 'rebuild' ? resume(call, plan, journal, request!) : rebuild(call, plan, request!);
+    return plan.action === 'resume' && journal?.mode === 'rebuild'
+      ? resume(call, plan, journal, request!)
+      : rebuild(call, plan, request!, command);
   if (plan.why === 'healthy') return nothingBroken(call);
   if (plan.why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
   return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${journal?.successor}`, [

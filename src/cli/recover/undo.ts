@@ -1,25 +1,25 @@
 /** Shows, confirms and runs `recover --undo`. */
 import { locationOf, othersOf } from '../../recover/decide/members.ts';
-import type { UndoDecision } from '../../recover/decide/types.ts';
+import type { Command, UndoDecision } from '../../recover/decide/types.ts';
 import { restartSteps } from '../../recover/next-steps.ts';
-import { readWritten, undoSteps, type WrittenSince } from '../../recover/undo.ts';
+import { prepareUndo } from '../../recover/run/undo.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import { count, type Text } from '../output/text.ts';
-import { ask, type Call, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { ask, type Call, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 
-export async function undo(call: Call, { cluster, undeclared, endsQuorum, again: repeated }: UndoDecision): Promise<CommandResult> {
-  const { invocation, context, findings } = call;
+export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {
+  const { invocation } = call;
+  const { cluster, undeclared, endsQuorum } = decision;
   const journal = call.journal!;
   const { member } = journal;
   const built = journal.mode === 'rebuild' ? journal : undefined;
-  journal.done = journal.done.filter((name) => !repeated.includes(name));
-  const written = built && cluster && (await readWritten(built, context));
-  const steps = undoSteps(journal, { lost: invocation.options.lost ?? [], cluster, recorded: findings.recorded });
+  const prepared = await prepareUndo(call, decision, journal, given);
+  const { written, loss, steps } = prepared;
   const screen: Screen = {
     action: 'undo',
     headline: `Undo the ${built === undefined ? 'join' : 'recovery'} of ${member.name} that started at ${journal.stamp}.`,
-    facts: [['lost', written && writtenText(written)]],
+    facts: [],
+    loss,
     warnings: endsQuorum ? [`stopping ${member.name} ENDS THE QUORUM of cluster ${journal.successor}, which then accepts no writes`] : [],
     steps,
     json: { endsQuorum, written: written === undefined ? null : { revisions: String(written.revisions), keys: written.keys ?? null } },
@@ -28,9 +28,7 @@ export async function undo(call: Call, { cluster, undeclared, endsQuorum, again:
   const clusters = undeclared.length === 0 ? [] : [cluster!];
   const answer = await ask(call, screen, { what: `undo it on ${member.name}`, undeclared, clusters });
   if (!Array.isArray(answer)) return answer;
-  journal.state = 'undoing';
-  journal.owesStores = false;
-  const outcome = await perform(call, journal, steps);
+  const outcome = await prepared.run();
   const again = command('etcd-warden', 'recover', '--undo', ...remoteFlagsOf(invocation));
   const others = othersOf(built?.rebuild.clusters ?? []).map((other) => ({
     title: 'start the other old members; if `recover --join` has stopped one, this does it',
@@ -43,18 +41,7 @@ export async function undo(call: Call, { cluster, undeclared, endsQuorum, again:
     later: [],
     kept: [],
     cleanUp: [],
-    isPartial: journal.owesStores,
+    isPartial: journal.owesStores === true,
     json: {},
   });
-}
-
-export function writtenText({ revisions, keys }: WrittenSince): Text {
-  if (revisions <= 0n || (keys?.written === 0 && keys.deleted === 0)) return 'nothing: no client has written to the new cluster';
-  if (keys === undefined) return `up to ${revisions} revisions that clients have written to the new cluster. They stay in the new data`;
-  const { written, deleted, examples } = keys;
-  return [
-    `clients have written ${count(written, 'key')} and deleted ${deleted} in the new cluster. That stays only in the new data`,
-    examples,
-    written > examples.length && `(${written - examples.length} more)`,
-  ];
 }

@@ -5,6 +5,7 @@ import { loadIdentities } from '../../archive/age/identity.ts';
 import { type ExportResult, exportBackup, type ExportSink } from '../../backup/transfer/export.ts';
 import { exportPointInTime } from '../../backup/transfer/export-point-in-time.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { asDataDir, isMemberDirectory } from '../../local-data/member-directory.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/database/revision-bump.ts';
@@ -52,12 +53,17 @@ export async function exportRecoveryPoint(
   });
 }
 
-/** Checks whether the reference is the path of an etcd data directory. */
+/** Checks whether the reference is the path of an etcd data directory, or of a `member` directory that was moved aside. */
 export async function isDataDir(reference: string): Promise<boolean> {
+  if (await isMemberDirectory(reference)) return true;
   return (await stat(join(reference, 'member')).catch(() => undefined))?.isDirectory() === true;
 }
 
-export async function exportDataDir(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
+export function exportDataDir(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
+  return asDataDir(reference, (dataDir) => exportMemberData(invocation, dataDir, save));
+}
+
+async function exportMemberData(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
   const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([

@@ -9,6 +9,7 @@ import { runRestore } from '../../restore/flows/restore.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
+import { lostText, showBeforeActing } from '../output/loss.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
@@ -94,7 +95,8 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
       search: searchOptionsOf(invocation),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       note: (text) => printNote(output, text),
-      confirm(old, source, newer) {
+      confirm(old, source, newer, loss) {
+        if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
         if (newer !== undefined) {
           const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--plan');
           printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: ${line}`);

@@ -85,13 +85,14 @@ function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Re
 
 export function restoredJson(
   prepared: PreparedRestore,
-  { built, announced, warnings }: PerformedRestore,
+  { built, announced, warnings, loss }: PerformedRestore,
   plan: RestorePlan,
 ): Record<string, unknown> {
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
   return {
     outcome: 'built',
+    loss,
     source: {
       kind: source.backup === undefined ? 'file' : 'backup',
       name: source.name,

@@ -38,6 +38,8 @@ export interface WatchOptions {
   readonly onResponse: (response: WatchResponse) => void | 'stop' | Promise<void>;
   /** The interval between progress requests, which show that the stream is still alive. */
   readonly progressIntervalMs: number;
+  /** False to read old revisions from a member that may have no quorum. */
+  readonly needsLeader?: boolean;
 }
 
 /**
@@ -65,7 +67,7 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
  * @returns `proxy` if a grpc-proxy has rejected the request
  */
 async function watch(access: ClusterAccess, options: WatchOptions, proxy: MemberClient | undefined): Promise<'proxy' | undefined> {
-  const { endpoint, from, signal, onResponse, progressIntervalMs } = options;
+  const { endpoint, from, signal, onResponse, progressIntervalMs, needsLeader } = options;
   const credentials = credentialsOf(access);
   const address = credentials.parse(endpoint);
   const token = await credentials.fetchToken(address, { signal, optional: false });
@@ -113,7 +115,10 @@ async function watch(access: ClusterAccess, options: WatchOptions, proxy: Member
     if (drainTimer !== undefined && response.events.length === 0) interrupt();
   }
   const limits = { token, dialTimeoutMs: access.dialTimeoutMs };
-  const call = callWatch(address, credentials.tls, { from, viaProxy: proxy !== undefined }, limits, { onResponse: take, ended: fail });
+  const call = callWatch(address, credentials.tls, { from, viaProxy: proxy !== undefined, needsLeader }, limits, {
+    onResponse: take,
+    ended: fail,
+  });
   function close(): void {
     isClosed = true;
     call.close();

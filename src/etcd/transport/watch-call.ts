@@ -28,7 +28,7 @@ export interface WatchCall {
 export function callWatch(
   endpoint: Endpoint,
   tls: TlsMaterial,
-  { from, viaProxy }: { readonly from: bigint; readonly viaProxy: boolean },
+  { from, viaProxy, needsLeader = true }: { readonly from: bigint; readonly viaProxy: boolean; readonly needsLeader?: boolean | undefined },
   limits: StreamLimits,
   sink: WatchSink,
 ): WatchCall {
@@ -40,7 +40,7 @@ export function callWatch(
     method: WATCH_METHOD,
     batchDelayMs: BATCH_DELAY_MS,
     // Without a leader, the member would keep the stream open and send nothing.
-    headers: { hasleader: 'true' },
+    headers: needsLeader ? { hasleader: 'true' } : {},
     // A turn can contain more responses after the one that made the caller close.
     parser: createWatchParser((response) => {
       if (!closed) sink.onResponse(response);

@@ -9,6 +9,7 @@ import { hex } from '../../etcd/ids.ts';
 import { openMaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { inspectDataDir, type DataPaths } from '../../local-data/data-dir.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import { detectPlatform } from '../../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
@@ -26,6 +27,7 @@ import { symptomsOf, missingDataText } from './diagnose.ts';
 import { openShiftGates, replaceGates } from './gates.ts';
 import { podManager } from './local/pod-manager.ts';
 import type { LocalService } from './local/service-manager.ts';
+import { readReplaceLoss } from './loss.ts';
 import { gatherEvidence, probeReplaceState } from './probe.ts';
 import { openRecordStore } from './record.ts';
 import { rancherReplacement } from './rancher.ts';
@@ -57,6 +59,8 @@ export interface ReplaceRequest {
   /** Defaults to one hour. */
   readonly waitMs: number | undefined;
   readonly platform: Platform | undefined;
+  /** Set if the caller has made the account already. */
+  readonly loss?: LossAccount | undefined;
 }
 
 export interface ReplacePreview {
@@ -66,6 +70,7 @@ export interface ReplacePreview {
   readonly symptoms: readonly Symptom[];
   readonly gates: readonly MemberGate[];
   readonly steps: readonly PlannedStep[];
+  readonly loss: LossAccount;
   /** Set on RKE2 and k3s, which replace members themselves. */
   readonly managedBy: { readonly platform: Platform; readonly reason: string; readonly procedure: readonly Step[] } | undefined;
   /** An earlier run has started the replacement. */
@@ -82,6 +87,8 @@ export interface ReplaceTask {
 
 export interface ReplaceEvents extends Pick<StepContext, 'print' | 'confirm'> {
   readonly onStep: (step: StepDone) => void;
+  /** What the operator has seen. */
+  readonly loss: LossAccount;
 }
 
 const DEFAULT_TIMING: ReplaceTiming = { pollMs: 1_000, waitMs: 60 * 60_000, stopMs: 150_000 };
@@ -162,20 +169,23 @@ export async function openReplace(
       ...replaceGates(state, { ...request, evidence }),
     ];
     const { old, fresh } = subjectOf(first);
+    const symptoms = old === undefined ? [] : symptomsOf(old, first, evidence);
     return {
       preview: {
         clusterId,
         member: nameOf(first),
         memberId: (old ?? fresh)?.id,
-        symptoms: old === undefined ? [] : symptomsOf(old, first, evidence),
+        symptoms,
+        loss: request.loss ?? (await readReplaceLoss({ state: first, dataPaths: request.dataPaths, symptoms }, access, signal)),
         gates: gates(first),
         steps: plannedSteps(first, { access: healthyAccess, manager, dataDir: first.data?.dataDir, staying: evidence.staying }),
         managedBy,
         underWay: old === undefined && (first.record !== undefined || fresh !== undefined),
         notes: first.view.notes,
       },
-      async run({ onStep, ...events }) {
+      async run({ onStep, loss, ...events }) {
         if (managedBy !== undefined) throw new WardenError('refused', `${platform} replaces its members itself (${reason})`);
+        logger.debug({ cluster: name, member: request.member, loss }, 'replacing a member');
         const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.timing };
         const { dataPaths } = request;
         const result = await runReplace(

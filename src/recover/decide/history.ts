@@ -1,6 +1,6 @@
 /** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
 import { command } from '../../util/quote.ts';
-import { isRunning } from './members.ts';
+import { isRunning, locationOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
 
@@ -20,7 +20,7 @@ export function findEmptiedQuorum({ clusters: [current], own, reported, stored }
     'other-history',
     `cluster ${current!.clusterId} has a quorum at revision ${reported}, but the newest backup, ${stored.backupId}, ${difference}: the members ${EMPTIED}`,
     running === undefined || stored.clusterId === current!.clusterId
-      ? 'to go back to that backup, add --latest. If the running cluster is right, run `etcd-warden accept-cluster`'
+      ? `to go back to that backup, add ${stored.backupId}. If the running cluster is right, run \`etcd-warden accept-cluster\``
       : `${running.name} is still running: if it has the right data, add ${command('--endpoints', running.clientUrls.join(','))}`,
   );
 }
@@ -31,13 +31,32 @@ export function findOtherHistory({ own }: SituationFacts, { differs }: GatheredF
   return keepOwnData(`${differs.member} has a different history than ${host.dataDir} (${differs.reason})`, host);
 }
 
-export function findContradictedBackup({ own }: SituationFacts, { name, dataDir, isPod }: HostFacts): Refusal | undefined {
+export function findContradictedBackup(
+  { own }: SituationFacts,
+  { name, dataDir, isPod, newestBackup = 'its ID' }: HostFacts,
+): Refusal | undefined {
   if (own?.differsFromBackup === undefined) return undefined;
   return new Refusal(
     'other-history',
     `${dataDir} has a different history than the newest backup (${own.differsFromBackup}): the members ${EMPTIED}`,
-    `to go back to that backup, add --latest${isPod === true ? '' : '; `recover` on a host that kept its data may find newer writes'}. If the data of ${name} is right, run \`etcd-warden accept-cluster\`, or without a quorum add ${command('--from-data-dir', dataDir)}`,
+    `to go back to that backup, add ${newestBackup}${isPod === true ? '' : '; `recover` on a host that kept its data may find newer writes'}. If the data of ${name} is right, run \`etcd-warden accept-cluster\`, or without a quorum add ${command('--from-data-dir', dataDir)}`,
   );
+}
+
+/** Each of these clusters has a quorum of its own, and only an operator knows whose writes matter. */
+export function findTwins({ twins = [] }: SituationFacts, { name, dataDir }: HostFacts): Refusal | undefined {
+  if (twins.length === 0) return undefined;
+  return new Refusal(
+    'other-history',
+    `etcd runs separately on ${twins.map(locationOf).join(', ')}, with the cluster ID of ${name}: members were restored on their own, or started with --force-new-cluster`,
+    `on the host whose data you keep, add ${command('--from-data-dir', dataDir)}. It shows what the others lose, and waits until they have stopped`,
+  );
+}
+
+/** A backup is named by its ID, because `--latest` means another one after the next backup. */
+export function sourceChoices({ dataDir, newestBackup }: Pick<HostFacts, 'dataDir' | 'newestBackup'>): string {
+  const backup = newestBackup === undefined ? 'the ID of a backup' : `${newestBackup} for the newest backup`;
+  return `${backup}, or ${command('--from-data-dir', dataDir)}`;
 }
 
 function keepOwnData(found: string, host: HostFacts): Refusal {

@@ -5,7 +5,7 @@ import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
-import type { ConfirmedRebuild, Observation, OldCluster, OldMember, Read } from './types.ts';
+import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, Read } from './types.ts';
 
 export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
   return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
@@ -122,6 +122,14 @@ export function findUndeclared(needed: readonly OldMember[], declared: readonly 
     `${names.join(', ')} cannot be reached, but could have a quorum without this host${missing.length < needed.length ? `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost` : ''}`,
     `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}${needed.some(({ state }) => state === 'stopped') ? '. For a member that `recover --join` has stopped, add its --survivor value instead' : ''}`,
   );
+}
+
+/** A member that has returned is no longer lost, so the steps wait until it has stopped. */
+export function lostAfterResume({ rebuild, mayHaveServed }: PastRebuild, declared: readonly string[]): string[] {
+  const lost = new Set([...rebuild.lost, ...declared]);
+  const returned = mayHaveServed === true ? [] : othersOf(rebuild.clusters).filter(isRunning);
+  for (const { name } of returned) lost.delete(name);
+  return [...lost];
 }
 
 export type Absences = Pick<ConfirmedRebuild, 'clusters' | 'running' | 'lost' | 'sourceHosts'>;

@@ -35,6 +35,11 @@ export function isHalfway(run: PastRun): boolean {
   return run.successor !== undefined && !run.done.includes(run.mode === 'join' ? 'join' : RECORD_STEP);
 }
 
+/** Whether clients may have written to the new member of this run. */
+export function mayBeInUse(run: PastRun): boolean {
+  return run.mode === 'join' ? run.successor !== undefined : run.mayHaveServed === true;
+}
+
 export function unfinishedRefusal(run: PastRun, found = 'a different recovery on this host has not finished'): Refusal {
   if (run.state === 'undoing')
     return new Refusal('unfinished', 'an undo on this host has not finished', 'run `etcd-warden recover --undo` again');

@@ -2,7 +2,7 @@
 import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { findReturnedQuorum } from './gates.ts';
-import { findContradictedBackup, findEmptiedQuorum, findOtherHistory, toReplace } from './history.ts';
+import { findContradictedBackup, findEmptiedQuorum, findOtherHistory, findTwins, sourceChoices, toReplace } from './history.ts';
 import { isDeclared, isRunning, locationOf, mustBeDeclared, othersOf, type Quorum, quorumOf } from './members.ts';
 import { STORE_STEPS } from './order.ts';
 import { bindingRunOf, hasStoppedHost, isHalfway, isUnfinished, RECORD_STEP, unfinishedRefusal } from './progress.ts';
@@ -43,7 +43,7 @@ export function decideRecovery(facts: Facts): Outcome {
     return new Refusal(
       'rival',
       `cluster ${winner} is declared lost, and may have had newer data than this host`,
-      `name the source: --latest for the newest backup, or ${commandOf('--from-data-dir', host.dataDir)}`,
+      `name the source: ${sourceChoices(host)}`,
     );
   // The last steps need no source, so a plain `recover` finishes them too.
   const rest = run?.mode === 'rebuild' && run.state === 'running' && command.named === '' ? run : same;
@@ -59,6 +59,8 @@ export function decideRecovery(facts: Facts): Outcome {
       `${locationOf(running)} is still running, so a new host must not rebuild its cluster`,
       'run `etcd-warden recover` there, and add this host with `kubeadm join`. Or turn that host off',
     );
+  const separate = command.named === '' ? findTwins(situation, host) : undefined;
+  if (separate !== undefined) return separate;
   // An only member keeps its quorum when its host loses its address.
   const isStranded = host.controlPlane !== undefined && current.members.length === 1;
   const mayRepair = quorum.state === 'yes' && command.named === '' && !isStranded;
@@ -137,12 +139,12 @@ function decideRebuild(facts: Facts, situation: SituationFacts, found: { quorum:
 /** Without a named source, a rebuild must be certain that no quorum and no better data exist. */
 function findDoubt({ host, history }: Facts, situation: SituationFacts, quorum: Quorum): Gather | Refusal | undefined {
   const ownData = commandOf('--from-data-dir', host.dataDir);
-  if (quorum.state === 'unknown') return unknownQuorumRefusal(quorum, `name the source, such as ${ownData} or --latest`);
+  if (quorum.state === 'unknown') return unknownQuorumRefusal(quorum, `name the source: ${sourceChoices(host)}`);
   if (situation.runsOnDeletedFiles)
     return new Refusal(
       'deleted-files',
       `${host.name} is running, but ${host.dataDir} has no data: stopping it would lose what only its open files hold`,
-      'first save that with `etcd-warden backup --to DIRECTORY`, then add --latest --from DIRECTORY',
+      'first save that with `etcd-warden backup --to DIRECTORY`, then add the ID of that backup and --from DIRECTORY',
     );
   const unqueried = situation.clusters[0]!.members.find(({ state }) => state === 'listens');
   if (unqueried !== undefined)
@@ -199,10 +201,15 @@ function withLostRivals(clusters: readonly OldCluster[], rivals: readonly Rival[
 }
 
 /** The cluster of the newest backup is superseded too if this host has lost it, for example after a new `kubeadm init`. */
-function supersededClusters({ clusters: [current], stored }: SituationFacts, source: GatheredFacts['source']): OldCluster[] | Refusal {
+function supersededClusters(
+  { clusters: [current], stored, twins = [] }: SituationFacts,
+  source: GatheredFacts['source'],
+): OldCluster[] | Refusal {
   // Members without an ID are known only from `initial-cluster`.
   const isKnown = current!.members.some(({ id }) => id !== '0') || source.members.length === 0;
-  const own = isKnown ? current! : { clusterId: current!.clusterId ?? source.clusterId, members: source.members };
+  const listed = isKnown ? current! : { clusterId: current!.clusterId ?? source.clusterId, members: source.members };
+  // Twins have to stop like members, or they would keep serving beside the new cluster.
+  const own = { ...listed, members: [...listed.members, ...twins] };
   if (stored === undefined) return [own];
   const { clusterId } = stored;
   const members = stored.members.length > 0 ? stored.members : source.members;

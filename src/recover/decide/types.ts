@@ -71,6 +71,8 @@ export interface DiskFacts {
 /** The observation of the cluster that this host's data and settings belong to. */
 export interface SituationFacts extends Observation {
   readonly stored: StoredCluster | undefined;
+  /** Former members that run as clusters of their own, with the cluster ID of this host. */
+  readonly twins?: readonly OldMember[];
   /** Undefined if this host has no readable database of that cluster. */
   readonly own: DiskFacts | undefined;
   /** The highest revision that a responding member reports. */
@@ -161,6 +163,8 @@ export interface HostFacts {
   /** The journal's run has moved data aside that is gone by now. */
   readonly hasLostOldData: boolean;
   readonly hasStores: boolean;
+  /** The ID of the backup that `--latest` means now. */
+  readonly newestBackup?: string | undefined;
   /** The cluster IDs of the backups. Undefined if no store could be listed. */
   readonly backedUp: readonly string[] | undefined;
 }

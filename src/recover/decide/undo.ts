@@ -2,6 +2,7 @@
 import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, locationOf, majorityOf, mustBeDeclared, quorumOf } from './members.ts';
+import { mayBeInUse } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Facts, Gather, NothingToDo, Observation, PastRebuild, UndoDecision } from './types.ts';
 
@@ -19,8 +20,7 @@ export function decideUndo({ command, host, journal: run, successor }: Facts): G
     return new Refusal('nothing-to-undo', `${host.dataDir} holds cluster ${host.clusterId} by now, not cluster ${run.successor}`, GO_BACK);
   if (isMoved && host.hasLostOldData)
     return new Refusal('nothing-to-undo', `the old data of ${host.name} is no longer next to ${host.dataDir}`, GO_BACK);
-  const mayBeInUse = run.mode === 'join' ? run.successor !== undefined : run.mayHaveServed === true;
-  if (!mayBeInUse) return UNDO;
+  if (!mayBeInUse(run)) return UNDO;
   if (successor === undefined) return { action: 'gather', fact: 'successor' };
   return run.mode === 'join' ? decideLeave(successor, command.lost) : decideEnd(successor, run);
 }

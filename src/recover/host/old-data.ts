@@ -1,9 +1,10 @@
 /** Finds the data that a recovery has moved aside, and puts it back. Nothing is deleted, and every move can be repeated. */
 import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists, readFileHead } from '../../local-data/files.ts';
+import { isMemberDirectory } from '../../local-data/member-directory.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
 import { resolveLinks } from '../../local-data/paths.ts';
@@ -26,18 +27,48 @@ export async function listMovedData({ dataDir, walDir }: DataPaths): Promise<str
   return [...new Set([...(await listMovedFrom(dataDir)), ...(walDir === undefined ? [] : await listMovedFrom(walDir))])];
 }
 
-/** Returns the oldest first. */
 async function listMovedFrom(directory: string): Promise<string[]> {
+  return (await listSetAside(directory)).filter((path) => !path.includes(ROLLED_BACK));
+}
+
+/** Includes what an undo has moved. Returns the oldest first. */
+async function listSetAside(directory: string): Promise<string[]> {
   const real = await resolveLinks(directory);
   const beside = (await list(dirname(real))).filter((name) => name.startsWith(`${basename(real)}.`));
   const paths = [...beside.map((name) => join(dirname(real), name)), ...(await list(real)).map((name) => join(real, name))];
   const timeOf = (path: string): string => /\d{8}T\d+Z(?:-\d+)?$/.exec(path)?.[0] ?? '';
-  return paths.filter((path) => isMovedAway(path) && !path.includes(ROLLED_BACK)).toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)));
+  return paths.filter(isMovedAway).toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)));
 }
 
 /** Returns where the old data is now. It is empty until the data has been moved. */
 export async function listOldData({ member, movedBefore }: MovedData): Promise<string[]> {
   return (await listMovedData(member)).filter((path) => isNew(path, movedBefore));
+}
+
+/**
+ * A run that failed and was resumed may have moved its own attempts aside too. The old data was moved first.
+ * @returns undefined until the data has been moved
+ */
+export async function locateOldData({ member, movedBefore }: MovedData): Promise<DataPaths | undefined> {
+  if (!member.hasData) return undefined;
+  return locate(member, (paths) => paths.find((path) => isNew(path, movedBefore) && !path.includes(ROLLED_BACK)));
+}
+
+/** Returns where an undo has moved the new data. */
+export function locateUndoneData({ member, stamp }: MovedData): Promise<DataPaths | undefined> {
+  return locate(member, (paths) => paths.findLast((path) => path.includes(`${ROLLED_BACK}${stamp}`)));
+}
+
+async function locate(member: DataPaths, choose: (oldestFirst: string[]) => string | undefined): Promise<DataPaths | undefined> {
+  const movedWals = member.walDir === undefined ? [] : await listSetAside(member.walDir);
+  const dataDir = choose((await listSetAside(member.dataDir)).filter((path) => !movedWals.includes(path)));
+  if (dataDir === undefined) return undefined;
+  if (member.walDir === undefined) return { dataDir, walDir: undefined };
+  // A WAL inside the directory that was moved has moved with it.
+  const origin = (await isMemberDirectory(dataDir)) ? join(member.dataDir, 'member') : member.dataDir;
+  const inside = join(dataDir, relative(origin, member.walDir));
+  if (isWithin(member.walDir, origin) && (await exists(inside))) return { dataDir, walDir: inside };
+  return { dataDir, walDir: choose(movedWals) ?? member.walDir };
 }
 
 /** A directory that was moved earlier is renamed together with the directory that contains it. */

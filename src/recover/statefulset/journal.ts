@@ -8,6 +8,7 @@ import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../kubernetes/types.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { wait } from '../../util/waiting.ts';
 import type { RunProgress } from '../decide/types.ts';
@@ -21,6 +22,7 @@ const GIVE_UP_MS = 20_000;
 const EXPIRY_MS = 30_000;
 
 export interface PodJournal extends RunProgress, BuiltCluster {
+  loss?: LossAccount;
   readonly schema: number;
   readonly stamp: string;
   /** A StatefulSet that is created again with the same name does not inherit the journal. */

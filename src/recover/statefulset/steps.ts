@@ -218,7 +218,10 @@ async function restore(run: PodRun, journal: PodJournal): Promise<readonly StepN
   await run.save(journal);
   await requireScaledDown(kubectl, set, signal);
   const input = { stamp, rebuild, successor: journal.successor, before: journal.before[builder]! };
-  const { record, notes, database, oldData } = await helpers.run(await helperOf(run, builder), 'restore', input);
+  const { record, notes, database, oldData } = await helpers.run(await helperOf(run, builder), 'restore', {
+    ...input,
+    loss: journal.loss!,
+  });
   Object.assign(journal, { restoreRecord: record, database, oldData: { ...journal.oldData, [builder]: oldData } });
   journal.successions = successionsFor(journal, journal.cluster, run.now());
   return notes;
@@ -236,7 +239,7 @@ async function copy(run: PodRun, others: readonly ExaminedPod[], journal: PodJou
     progress({ step: 'copy', subject: name, message: `copying the database to ${claim}` });
     await helpers.sendDatabase(from, to, database.bytes);
     await requireScaledDown(run.kubectl, run.set, run.signal);
-    const { record, oldData } = await helpers.run(to, 'copy', { stamp, rebuild, successor, before, database });
+    const { record, oldData } = await helpers.run(to, 'copy', { stamp, rebuild, successor, before, database, loss: journal.loss! });
     if (record.hash !== restoreRecord!.hash || record.revision !== restoreRecord!.revision)
       throw new WardenError('verification-failed', `the data on ${claim} differs from that of ${builder}`);
     journal.oldData[name] = oldData;

@@ -14,6 +14,7 @@ import { supersededBy } from '../../format/succession.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists, moveFile } from '../../local-data/files.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
@@ -142,13 +143,19 @@ export const TASKS = {
     return (await Promise.allSettled(reads)).some(({ status }) => status === 'fulfilled');
   },
 
-  async restore(input: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built & { readonly database: BuiltDatabase }> {
+  async restore(
+    input: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild },
+    context: TaskContext,
+  ): Promise<Built & { readonly database: BuiltDatabase }> {
     const built = await build(input, context);
     return { ...built, database: await readDigest(databaseOf(context.member), context.signal) };
   },
 
   /** Builds the member from the database that it has received. That has its final content already. */
-  async copy({ database, rebuild, ...move }: Move & { readonly rebuild: Rebuild; readonly database: BuiltDatabase }, context: TaskContext) {
+  async copy(
+    { database, rebuild, ...move }: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild; readonly database: BuiltDatabase },
+    context: TaskContext,
+  ) {
     if ((await readDigest(RECEIVED_DATABASE, context.signal)).sha256 !== database.sha256)
       throw new WardenError('snapshot-hash-mismatch', `the database was damaged on its way to ${context.member.name}`);
     const source = { kind: 'file', path: RECEIVED_DATABASE, identity: undefined, revision: undefined } as const;
@@ -165,7 +172,12 @@ export const TASKS = {
     const others = withCluster(context, { ...cluster, endpoints: cluster.endpoints.filter((url) => url !== member.clientUrl) });
     const task = await openReplace({ ...request, ...elsewhere }, others, { timing: { pollMs: POLL_MS } });
     try {
-      const { steps, warnings } = await task.run({ print: () => undefined, confirm: undefined, onStep: () => undefined });
+      const { steps, warnings } = await task.run({
+        loss: task.preview.loss,
+        print: () => undefined,
+        confirm: undefined,
+        onStep: () => undefined,
+      });
       return { steps, warnings };
     } finally {
       await task.close();
@@ -236,11 +248,14 @@ function movedOf({ before, ...move }: Move, member: LocalMember): MovedData & { 
   return { ...move, movedBefore: before.movedBefore, member: { ...member, hasData: before.hasData } };
 }
 
-async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built> {
+async function build(
+  { rebuild, ...move }: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild },
+  context: TaskContext,
+): Promise<Built> {
   const moved = movedOf(move, context.member);
   await releaseVolume(context.member);
   await setRemovalLogAside(context.member);
-  return { ...(await buildMember({ ...moved, rebuild }, context.request, context)), oldData: await listOldData(moved) };
+  return { ...(await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context)), oldData: await listOldData(moved) };
 }
 
 /** A pod of an older Bitnami chart that finds this file deletes its data. The file says that its member was removed. */

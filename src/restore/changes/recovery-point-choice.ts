@@ -16,6 +16,7 @@ import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
 import type { LeftOut, RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
@@ -37,6 +38,8 @@ export interface ChosenRecoveryPoint extends ChosenBackup {
   readonly substitute?: Substitute | undefined;
   /** Set if `--latest` chose a backup, and the change log has newer data. */
   readonly leftOut?: LeftOut | undefined;
+  /** Set if the stored data ends before the requested time. It is among the notes too. */
+  readonly shortfall?: string | undefined;
 }
 
 export interface ChooseRecoveryPointOptions extends ReadSegmentOptions {
@@ -240,7 +243,8 @@ async function chooseByTime(
     `earlier \`${commandFor(revision, history, options)}\``,
     `later \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
   ];
-  return toRevision(
+  const shortfall = shortfallOf([...backupMarks, ...marks], timeMs);
+  const chosen = toRevision(
     known,
     restorePath,
     revision,
@@ -254,6 +258,15 @@ async function chooseByTime(
     ],
     placed,
   );
+  return shortfall === undefined ? chosen : { ...chosen, shortfall, notes: [...chosen.notes, shortfall] };
+}
+
+/** The stores cannot tell a cluster without writes from a change log that is late. */
+function shortfallOf(marks: readonly TimeMark[], requestedMs: number): string | undefined {
+  const endMs = marks.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0);
+  if (endMs >= requestedMs) return undefined;
+  const end = `${new Date(endMs).toISOString()}, ${formatDurationShort(requestedMs - endMs)} before the requested time`;
+  return `THE STORED CHANGE LOG ENDS EARLY, at ${end}. Any write in between is missing. If the daemon still runs, wait for its next upload (changes.every), and rerun the command`;
 }
 
 /** The time of a damaged change is unknown, so the only safe suggestion is the newest backup before the requested time. */

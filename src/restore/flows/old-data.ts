@@ -1,5 +1,6 @@
 /** Finds the data on this host that a restore would move aside. */
 import { hex } from '../../etcd/ids.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
 import { resolveLocation } from '../directory/location.ts';
 import { type Doubt, findDoubt, lineageOf } from '../directory/old-data.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare.ts';
@@ -7,6 +8,8 @@ import type { PreparedRestore, RestoreInputs } from '../prepare.ts';
 export interface OldData {
   /** The directories on this host whose data the restore moves aside. */
   readonly directories: readonly string[];
+  /** The same, with their WAL directories. */
+  readonly paths: readonly DataPaths[];
   readonly doubts: readonly Doubt[];
   /** One for each directory with the data of a different cluster. */
   readonly warnings: readonly string[];
@@ -25,15 +28,16 @@ export async function inspectOldData(
     // The same restore may have run here before.
     lineage: [...lineageOf(catalog), hex(cluster.clusterId)],
   };
-  const directories: string[] = [];
+  const paths: DataPaths[] = [];
   const doubts: Doubt[] = [];
   for (const target of targets.length > 0 ? targets : everyTarget.filter(({ here }) => here)) {
     // An unusable directory is among the refusals.
     const location = await resolveLocation(target, needed).catch(() => undefined);
     if (location === undefined || location.data.contents.length + (location.wal?.contents.length ?? 0) === 0) continue;
-    directories.push(target.dataDir);
+    paths.push({ dataDir: target.dataDir, walDir: target.walDir });
     const doubt = await findDoubt(target, from, signal);
     if (doubt !== undefined) doubts.push(doubt);
   }
-  return { directories, doubts, warnings: doubts.filter(({ kind }) => kind === 'foreign').map(({ message }) => message) };
+  const directories = paths.map(({ dataDir }) => dataDir);
+  return { directories, paths, doubts, warnings: doubts.filter(({ kind }) => kind === 'foreign').map(({ message }) => message) };
 }

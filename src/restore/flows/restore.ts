@@ -1,5 +1,6 @@
 /** Builds the data directories of the members on this host. */
 import type { JobContext } from '../../context.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import type { RestorePlan } from '../plan/types.ts';
@@ -18,7 +19,7 @@ export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> 
   readonly search: SearchOptions;
   note(text: string): void;
   /** Called before existing data is moved aside. Throws to refuse. */
-  confirm(old: OldData, source: string, newer: NewerData | undefined): Promise<void>;
+  confirm(old: OldData, source: string, newer: NewerData | undefined, loss: LossAccount): Promise<void>;
 }
 
 export interface FinishedRestore {
@@ -47,8 +48,13 @@ export async function runRestore(
     for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
     if (refusal !== undefined) throw refusal;
     for (const text of [...prepared.notes, ...warnings]) run.note(text);
-    if (old.directories.length > 0) await run.confirm(old, source.name, await findNewerData(options, inputs, run.search, context));
-    const done = await performRestore(prepared, inputs.stores, context);
+    let loss: LossAccount | null = null;
+    if (old.paths.length > 0) {
+      const { readRestoreLoss } = await import('../loss/prepared.ts');
+      loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths }, inputs, context);
+      await run.confirm(old, source.name, await findNewerData(options, inputs, run.search, context), loss);
+    }
+    const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
     return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings] }, plan };
   } finally {
     await prepared.close();

@@ -250,7 +250,7 @@ export async function runReplacement(
 ): Promise<{ readonly task: ReplaceTask; readonly result: ReplaceOutcome }> {
   const task = await openReplacement(options);
   try {
-    const result = await task.run({ print: options.print ?? (() => {}), confirm: options.ask, onStep: () => {} });
+    const result = await task.run({ loss: task.preview.loss, print: options.print ?? (() => {}), confirm: options.ask, onStep: () => {} });
     return { task, result };
   } finally {
     await task.close();

@@ -4,6 +4,7 @@ import { labelOf } from '../../../etcd/cluster/cluster-view.ts';
 import { probePort } from '../../../etcd/cluster/port-state.ts';
 import { isHealthy } from '../../../etcd/cluster/voters.ts';
 import type { Succession } from '../../../format/succession.ts';
+import { accountOf } from '../../../loss/account.ts';
 import type { StepDone } from '../../../member/procedure.ts';
 import { stopIfRefused } from '../../../member/rules.ts';
 import { isDeclared } from '../../../recover/decide/members.ts';
@@ -13,6 +14,7 @@ import type { GatheredFacts, OldMember, Read, RebuildDecision } from '../../../r
 import { compareWithFingerprints } from '../../../recover/history.ts';
 import { serviceOf } from '../../../recover/host/service.ts';
 import type { LocalMember } from '../../../recover/host/types.ts';
+import { readRebuildHistories } from '../../../recover/loss.ts';
 import { type Findings, planRun } from '../../../recover/plan.ts';
 import type { Replacement } from '../../../recover/repair.ts';
 import { fillsQuota, quotaOf } from '../../../recover/room.ts';
@@ -52,7 +54,7 @@ interface Found {
   readonly warnings: readonly string[];
 }
 
-export interface PodRebuild extends Found, Pick<Screen, 'json'> {
+export interface PodRebuild extends Found, Pick<Screen, 'json' | 'loss'> {
   readonly action: 'rebuild';
   readonly decision: RebuildDecision;
   readonly rebuild: Omit<Rebuild, 'lost'>;
@@ -67,7 +69,7 @@ export interface PodRebuild extends Found, Pick<Screen, 'json'> {
   readonly details: string;
 }
 
-export interface PodRepair extends Found {
+export interface PodRepair extends Found, Pick<Screen, 'loss'> {
   readonly action: 'repair';
   readonly symptoms: readonly string[];
   readonly steps: Screen['steps'];
@@ -158,6 +160,7 @@ async function repair({ task }: Replacement, found: Found, { isConfirmed }: Deci
     const planned = {
       ...found,
       action: 'repair',
+      loss: task.preview.loss,
       // The screen shows an empty volume already.
       symptoms: symptoms.flatMap(({ code, message }) => (code === 'disk-gone' ? [] : [message])),
       steps: steps.map(({ step, what }) => ({ name: step, title: step === 'start' ? START_TITLE : what })),
@@ -167,7 +170,7 @@ async function repair({ task }: Replacement, found: Found, { isConfirmed }: Deci
     if (!isConfirmed) return { ...planned, warnings: [...found.warnings, ...warned] };
     await setRemovalLogAside(context.member);
     const outcome = await task
-      .run({ print: () => undefined, confirm: undefined, onStep: (step) => done.push(step) })
+      .run({ loss: task.preview.loss, print: () => undefined, confirm: undefined, onStep: (step) => done.push(step) })
       .catch((error: unknown) => {
         if (!(error instanceof VolumeReady)) throw error;
       });
@@ -195,7 +198,9 @@ async function describeRebuild(
       differing.push(name);
   const isCompared = (each: OldMember): boolean => call.member.pod!.compared.includes(each.name);
   const uncompared = decision.clusters.map((cluster) => ({ ...cluster, members: cluster.members.filter((each) => !isCompared(each)) }));
-  const screen = rebuildScreen({ ...call, journal: undefined, findings }, { ...decision, clusters: uncompared }, proposal, []);
+  const histories = await readRebuildHistories(findings.situation!, proposal, { clusters: uncompared }, call.context);
+  const loss = accountOf(histories.kept, histories.others, histories.omissions);
+  const screen = rebuildScreen(call, { ...decision, clusters: uncompared }, { proposal, steps: [], move: undefined, loss });
   const isFull = fillsQuota(databaseBytes, quotaOf(await serviceOf(call.member).readLaunch(signal)));
   const { clusters, quorum } = decision;
   const defragmented = proposal.rebuild.defragmented || isFull;
@@ -216,5 +221,6 @@ async function describeRebuild(
       ...(isFull ? ['the database fills the quota, so it is written without free pages'] : []),
     ],
     json: screen.json,
+    loss,
   };
 }

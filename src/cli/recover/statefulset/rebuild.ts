@@ -1,6 +1,7 @@
 /** Shows, confirms and runs the rebuild of all pods, or the rest of one. */
 import { partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import { stampOf } from '../../../local-data/moved-away.ts';
+import { accountOf } from '../../../loss/account.ts';
 import { usableDiskOf } from '../../../recover/decide/pods.ts';
 import { isUnfinished } from '../../../recover/decide/progress.ts';
 import { restartSteps } from '../../../recover/next-steps.ts';
@@ -9,10 +10,11 @@ import { conditionOf } from '../../../recover/statefulset/pod-state.ts';
 import { listPods, poll } from '../../../recover/statefulset/pods.ts';
 import { type PodRun, type PodStep, rebuildSteps, STOPPING_STEPS } from '../../../recover/statefulset/steps.ts';
 import { refused } from '../../../restore/errors.ts';
+import { laterWritesOf } from '../../../restore/loss/source.ts';
 import type { CommandResult } from '../../command.ts';
 import { verbatim } from '../../output/text.ts';
 import { clusterJson, resultOf, type Screen } from '../call.ts';
-import { lossText, QUORUM_TEXT, sourceJson, sourceText } from '../rebuild-screen.ts';
+import { QUORUM_TEXT, sourceJson, sourceText } from '../rebuild-screen.ts';
 import type { PodRebuild } from './decide.ts';
 import { type Decided, type Examined, helperOf } from './examine.ts';
 import { askAboutPods, checkNewClaims, needsNewClaim, placeOf, podsJson, podsText, retainedSteps, subjectOf } from './screen.ts';
@@ -55,9 +57,9 @@ export async function rebuild(
         'data',
         facts['data']!.map((line, index) => (index === 0 && proposal.rebuild.source.kind === 'disk' ? `${pod.claim}: ${line}` : line)),
       ],
-      ['lost', facts['lost']],
       ['clients', facts['clients']],
     ],
+    loss: proposal.loss,
     details: proposal.details !== '' && verbatim(proposal.details),
     warnings: [
       ...skipped.map(({ claim }) => `the data on ${claim} is damaged, so it is not used`),
@@ -112,19 +114,16 @@ export async function resume(session: Session, journal: PodJournal, pods: readon
     ({ name }) => !journal.done.includes(name) && !(mayHaveServed && STOPPING_STEPS.includes(name)),
   );
   const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? confirmed.revision;
-  const clusters = confirmed.clusters.map((each) => ({
-    ...each,
-    members: each.members.filter(({ name }) => !journal.compared.includes(name)),
-  }));
-  const loss = { rebuild: confirmed, clusters, flaws: [], revisions: { source: BigInt(revision ?? 0), seen: 0n } };
+  const loss =
+    journal.loss ?? accountOf({ kind: 'disk', name: pod.claim, revision }, [], [laterWritesOf(confirmed, invocation.context.now())]);
   const screen: Screen = {
     action: 'rebuild',
     headline: `Continue the recovery that started at ${journal.stamp} in ${placeOf(session)}.`,
     facts: [
       ['found', podsText(pods, journal.successor)],
       ['data', `${confirmed.source.kind === 'disk' ? `${pod.claim}: ` : ''}${sourceText(confirmed.source, revision)}, as confirmed then`],
-      ['lost', lossText(loss, pod.member.dataDir, invocation.context.now())],
     ],
+    loss,
     warnings: [...run.warnings, ...(await checkNewClaims(session, touched))],
     steps,
     json: {
@@ -152,6 +151,7 @@ async function finish(
   steps: readonly PodStep[],
 ): Promise<CommandResult> {
   const { kubectl, members } = session;
+  journal.loss = screen.loss;
   const done = await perform(session, journal, steps);
   const outcome = { ...done, warnings: [...done.warnings, ...(journal.hasStores ? [] : [NO_BACKUP])] };
   run.progress({ step: 'ready', message: 'waiting until the pods are ready' });

@@ -23,8 +23,8 @@ export async function repairPod(session: Session, pods: readonly Examined[], pod
     facts: [
       ['found', [`cluster ${repair.clusterId} has a quorum`, podsText(pods)]],
       ['broken', repair.symptoms.length === 0 ? undefined : repair.symptoms],
-      ['lost', `no write: ${name} gets a new ID, and its data from the other members`],
     ],
+    loss: repair.loss,
     warnings: [...repair.warnings, ...(await checkNewClaims(session, [pod]))],
     steps: [...(needsNewClaim(pod) ? [{ name: 'replace-claims', title: `create the PVC ${claim} anew` }] : []), ...repair.steps],
     json: { ...podsJson(session, pods), mustDeclareLost: pod.volume.kind === 'unknown' ? [name] : [] },

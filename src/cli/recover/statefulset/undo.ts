@@ -1,12 +1,13 @@
 /** Shows, confirms and runs `recover --statefulset --undo`. */
+import { accountOf, unreadable } from '../../../loss/account.ts';
 import { usableDiskOf } from '../../../recover/decide/pods.ts';
 import { Refusal } from '../../../recover/decide/refusal.ts';
 import { restartSteps } from '../../../recover/next-steps.ts';
 import { STOPPING_STEPS, undoSteps, undoStops } from '../../../recover/statefulset/steps.ts';
+import { writtenOmissionsOf } from '../../../recover/writes.ts';
 import { refused } from '../../../restore/errors.ts';
 import type { CommandResult } from '../../command.ts';
 import { healthyResult, resultOf, type Screen } from '../call.ts';
-import { writtenText } from '../undo.ts';
 import { examinePods, helperOf } from './examine.ts';
 import { askAboutPods, checkNewClaims, needsNewClaim, placeOf, podsJson, podsText, subjectOf } from './screen.ts';
 import type { Session } from './session.ts';
@@ -45,10 +46,12 @@ export async function undo(session: Session): Promise<CommandResult> {
   const screen: Screen = {
     action: 'undo',
     headline: `Undo the recovery that started at ${journal.stamp} in ${placeOf(session)}.`,
-    facts: [
-      ['found', podsText(pods, journal.successor)],
-      ['lost', written && writtenText({ revisions: BigInt(written.revisions), keys: written.keys })],
-    ],
+    facts: [['found', podsText(pods, journal.successor)]],
+    loss: accountOf(
+      { kind: 'disk', name: 'the old data', revision: undefined },
+      pods.map(({ claim }) => unreadable('disk', claim, 'it was not compared')),
+      writtenOmissionsOf(written?.keys),
+    ),
     warnings: [
       ...(journal.rebuild.hadQuorum ? [] : ['the old cluster had no quorum, so ETCD WILL BE DOWN as it was before the recovery']),
       ...run.warnings,

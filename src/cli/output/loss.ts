@@ -1,0 +1,26 @@
+/** Formats the account of the writes that a command gives up. */
+import { lossLines } from '../../loss/account.ts';
+import type { LossAccount } from '../../loss/types.ts';
+import type { Output } from './terminal.ts';
+import { fields, render, type Text } from './text.ts';
+
+export function lostRow(loss: LossAccount): readonly [name: string, value: Text] {
+  return ['lost', lossLines(loss)];
+}
+
+/** For a command whose screen has no other rows. */
+export function lostText(loss: LossAccount): Text {
+  return fields([lostRow(loss)]);
+}
+
+interface Terminal {
+  readonly output: Output;
+  readonly options: { readonly yes?: boolean | undefined; readonly quiet?: boolean | undefined };
+}
+
+/** `--yes --quiet` hides the screen, but not a certain loss. */
+export function showBeforeActing({ output, options }: Terminal, screen: Text, loss: LossAccount): void {
+  const isQuiet = options.yes === true && options.quiet === true;
+  if (!isQuiet) output.err(render(screen, output.errWidth));
+  else if (loss.verdict === 'lost') output.err(render(lostText(loss), output.errWidth));
+}

@@ -1,0 +1,48 @@
+/** Makes the account of a replacement: the cluster is kept, and the data of one member is moved aside. */
+import { isHealthy } from '../../etcd/cluster/voters.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { LossAccount } from '../../loss/types.ts';
+import { readAccount } from '../../restore/loss/compare.ts';
+import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
+import type { DataCopy } from '../../restore/loss/types.ts';
+import { nameOf, subjectOf } from './subject.ts';
+import type { ReplaceState, Symptom } from './types.ts';
+
+interface Replaced {
+  readonly state: ReplaceState;
+  /** Undefined if the data is on another host. */
+  readonly dataPaths: DataPaths | undefined;
+  readonly symptoms: readonly Symptom[];
+}
+
+/** @throws only when the signal aborts */
+export async function readReplaceLoss(replaced: Replaced, access: ClusterAccess, signal: AbortSignal): Promise<LossAccount> {
+  const { state, symptoms } = replaced;
+  const { old, fresh } = subjectOf(state);
+  const oldData = await readOldData(replaced, access, signal);
+  // A hash covers all records, and the account compares only the last ones.
+  const hasOtherHash = symptoms.some(({ code }) => code === 'different-data' || code === 'corrupt');
+  const other = hasOtherHash ? withHistory(oldData, { flaw: 'its data differs from that of the other members' }) : oldData;
+  const staying = state.view.members.filter((member) => member !== old && member !== fresh);
+  const kept = await readClusterCopy({ ...state.view, members: staying }, access, signal);
+  return readAccount(kept, [other], signal);
+}
+
+async function readOldData({ state, dataPaths }: Replaced, access: ClusterAccess, signal: AbortSignal): Promise<DataCopy> {
+  const { view, record, data } = state;
+  const { old, fresh } = subjectOf(state);
+  const name = nameOf(state);
+  const addresses = old?.clientUrls ?? record?.clientUrls ?? [];
+  const stray = view.strays.find(({ endpoint }) => addresses.includes(endpoint));
+  if (stray !== undefined) return readMemberCopy(name, access, stray.endpoint, signal);
+  if (old?.status !== undefined && isHealthy(old)) {
+    // What clients write through a member of the cluster reaches the others too.
+    return withHistory(await readMemberCopy(name, access, old.status.endpoint, signal), { isWritable: false });
+  }
+  const isMoved = old === undefined && (fresh?.started === true || data?.data === 'none');
+  if (isMoved) return unreadableCopy('member', name, 'its old data is no longer in its data directory');
+  if (dataPaths === undefined) return unreadableCopy('member', name, 'only --data-dir on its host can read its data');
+  if (data?.data === 'none') return emptyCopy(dataPaths.dataDir);
+  return readDiskCopy(dataPaths, signal);
+}

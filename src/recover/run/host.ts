@@ -1,0 +1,126 @@
+/** Finds the member of this host, how to connect to it, and what an earlier run has left. */
+import type { ClusterConfig } from '../../config/types.ts';
+import { WardenError } from '../../errors.ts';
+import { listInstances } from '../../platform/instances/list.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
+import { refused } from '../../restore/errors.ts';
+import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../control-plane.ts';
+import { hasStoppedHost, isUnfinished } from '../decide/progress.ts';
+import type { HostFacts } from '../decide/types.ts';
+import { chooseInstance, findConnection, isManaged, readLocalMember, refuseMaskedUnit, withLocalTls } from '../host/local-member.ts';
+import type { LocalMember } from '../host/types.ts';
+import { readJournal, type SavedJournal, withHostLock } from '../journal.ts';
+import { HostStateError, withHostState } from '../steps.ts';
+import type { HostRun } from './perform.ts';
+
+type Connection = Awaited<ReturnType<typeof findConnection>>['connection'];
+
+export interface HostRequest {
+  /** What selects one of several members on this host. */
+  readonly wanted: Parameters<typeof chooseInstance>[1];
+  /** The command may build a kubeadm control plane. */
+  readonly mayBuildControlPlane: boolean;
+  readonly settings: ClusterConfig;
+  /** What the operator has specified. Flags may name only the user, or only the other members. */
+  readonly given: { readonly connection: boolean; readonly endpoints: boolean; readonly configFile: boolean };
+}
+
+export interface ManagedHost {
+  readonly kind: 'managed';
+  readonly owner: Pick<LocalMember, 'platform' | 'unit'>;
+  /** Undefined on a new host. */
+  readonly instance: EtcdInstance | undefined;
+  readonly controlPlane: HostFacts['controlPlane'];
+  /** The settings, completed with the connection of this host's member. */
+  readonly cluster: ClusterConfig;
+  readMember(): Promise<LocalMember>;
+}
+
+type FoundHost = ManagedHost | { readonly kind: 'unmanaged'; readonly reason: string };
+
+/** @throws WardenError `refused` without root, or without a way to connect */
+export async function findHost(request: HostRequest, signal: AbortSignal): Promise<FoundHost> {
+  const { mayBuildControlPlane, settings, given } = request;
+  const all = await listInstances(signal);
+  const instance = await chooseInstance(all, request.wanted, signal);
+  if (instance === undefined || (mayBuildControlPlane && (await isLeftover(instance, signal)))) return findNewHost(request, signal);
+  await refuseMaskedUnit(instance, signal);
+  if (!isManaged(instance)) return { kind: 'unmanaged', reason: `etcd runs as ${instance.label}` };
+  requireRoot(instance);
+
+  const isKubeadmEtcd = instance.platform === 'kubeadm' && instance.unit === 'etcd';
+  const needsControlPlane = mayBuildControlPlane && isKubeadmEtcd && (await isControlPlaneUnusable());
+  const found = await findConnection(instance, settings);
+  const connection = found.connection ?? (needsControlPlane ? connectionIn() : undefined);
+  if (connection === undefined && !given.connection)
+    throw refused(`cannot connect to ${instance.label}, because ${found.obstacle}`, 'add --endpoints, --cacert, --cert and --key');
+  return {
+    kind: 'managed',
+    owner: instance,
+    instance,
+    controlPlane: needsControlPlane ? 'unusable' : undefined,
+    cluster: withConnection(request, connection),
+    readMember: () => readLocalMember(instance, { all, connection }, signal),
+  };
+}
+
+async function findNewHost(request: HostRequest, signal: AbortSignal): Promise<FoundHost> {
+  if (!request.mayBuildControlPlane || !(await hasKubeadm())) {
+    await refuseMaskedUnit(undefined, signal);
+    return { kind: 'unmanaged', reason: 'this host has no etcd unit or static pod' };
+  }
+  const member = await readNewHostMember();
+  requireRoot(member);
+  const cluster = withConnection(request, connectionIn());
+  return { kind: 'managed', owner: member, instance: undefined, controlPlane: 'new', cluster, readMember: () => Promise.resolve(member) };
+}
+
+function requireRoot({ label }: { readonly label: string }): void {
+  if (process.geteuid?.() !== 0) throw refused(`only root can stop ${label} and replace its data`, 'run the command with sudo');
+}
+
+function withConnection({ settings, given }: HostRequest, connection: Connection): ClusterConfig {
+  const { endpoints, ...tls } = connection ?? {};
+  const hasTls = settings.tls?.caFile !== undefined || settings.tls?.certFile !== undefined;
+  return {
+    ...settings,
+    ...(!given.endpoints && endpoints !== undefined && { endpoints }),
+    ...(!hasTls && !given.configFile && { tls: { ...settings.tls, ...tls } }),
+    ...withLocalTls(settings, connection),
+  };
+}
+
+/** Holds the lock of this host during the work, and adds to its errors whether etcd is down. */
+export function withHost<T>(
+  host: ManagedHost,
+  { dryRun, signal }: { readonly dryRun: boolean; readonly signal: AbortSignal },
+  work: (found: Pick<HostRun, 'member' | 'journal'>) => Promise<T>,
+): Promise<T> {
+  const run = async (): Promise<T> => {
+    const journal = await readJournal(host.owner);
+    const member = withStoppedUnits(await host.readMember(), journal);
+    try {
+      return await work({ member, journal });
+    } catch (error) {
+      const stopping = hasStoppedHost(journal) ? journal : undefined;
+      if (host.controlPlane !== undefined && member.hasData && stopping === undefined) refuseWithoutReset(error, member.dataDir);
+      if (error instanceof HostStateError || (!signal.aborted && stopping === undefined)) throw error;
+      throw await withHostState(signal.aborted ? signal.reason : error, member, stopping, false);
+    }
+  };
+  return dryRun ? run() : withHostLock(host.owner, run);
+}
+
+/** Units that an unfinished run has stopped are no longer active, and a script no longer shows its flags. */
+function withStoppedUnits(found: LocalMember, journal: SavedJournal | undefined): LocalMember {
+  const held = journal !== undefined && isUnfinished(journal) ? journal.member : found;
+  const units = [...new Set([...(held.units ?? []), ...(found.units ?? [])])];
+  return { ...found, units, dependents: found.dependents.length === 0 ? held.dependents : found.dependents };
+}
+
+/** An operator who cannot go on with a broken control plane tends to reset the node. */
+function refuseWithoutReset(error: unknown, dataDir: string): void {
+  if (!(error instanceof WardenError) || error.code !== 'refused') return;
+  const warning = `Do not reset this node: kubeadm would delete ${dataDir}, which may have the newest data. Copy that directory first`;
+  throw refused(error.message, [error.hint, warning].filter(Boolean).join('. '));
+}

@@ -1,0 +1,61 @@
+/** Prepares and runs `recover --join` on this host. */
+import type { ProcedureOutcome } from '../../member/procedure.ts';
+import { hasApiServer } from '../decide/order.ts';
+import type { JoinDecision } from '../decide/types.ts';
+import { listOldData, locateOldData } from '../host/old-data.ts';
+import type { LocalMember } from '../host/types.ts';
+import { checkJoin, type JoinCheck, joinSteps, readJoinLoss } from '../join.ts';
+import { type JoinJournal, newJournal } from '../journal.ts';
+import { checkHealth } from '../kubeadm/health.ts';
+import { takeBackSteps, withdrawnOf } from '../undo.ts';
+import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
+
+interface Joined extends Pick<PreparedRun, 'loss'> {
+  readonly journal: JoinJournal;
+  readonly outcome: ProcedureOutcome;
+  /** Where the old data is. */
+  readonly kept: readonly string[];
+  readonly health: Awaited<ReturnType<typeof checkHealth>> | undefined;
+}
+
+export interface PreparedJoin extends PreparedRun, JoinCheck {
+  /** As it was before any unfinished run. */
+  readonly member: LocalMember;
+  run(): Promise<Joined>;
+}
+
+/** @param joinHost the value of `--join` */
+export async function prepareJoin(host: HostRun, { endpoint, start, succession }: JoinDecision, joinHost: string): Promise<PreparedJoin> {
+  const { context, journal: last } = host;
+  const { situation, recorded } = host.findings;
+  const unfinished = start === 'new' ? undefined : last;
+  const member = unfinished?.member ?? host.member;
+  const newRun = async (): Promise<JoinJournal> => {
+    const earlier = [...(situation ?? recorded).successions, ...(last === undefined ? [] : withdrawnOf(last))];
+    return { ...(await newJournal(member, earlier, context.now())), mode: 'join', joining: { host: joinHost, endpoint } };
+  };
+  const planned = unfinished?.mode === 'join' ? unfinished : await newRun();
+  const takeBack = unfinished?.mode === 'rebuild' ? takeBackSteps(unfinished, recorded) : [];
+  const checked = await checkJoin(planned, situation, context);
+  const shown = await readJoinLoss(unfinished ?? planned, { endpoint, succession }, context);
+  return {
+    ...checked,
+    member,
+    loss: shown,
+    steps: [...takeBack, ...joinSteps(planned)],
+    async run() {
+      let journal = planned;
+      if (unfinished?.mode === 'rebuild') {
+        unfinished.state = 'undoing';
+        await perform(host, unfinished, takeBack, shown);
+        journal = await newRun();
+      }
+      const performed = await perform(host, journal, joinSteps(journal), shown);
+      // The steps make the account again, when the member is stopped and the new cluster runs.
+      const loss = journal.loss ?? shown;
+      const outcome = withSaveCommand(performed, loss, await locateOldData(journal));
+      const health = hasApiServer(member) ? await checkHealth(member, {}, context.signal) : undefined;
+      return { journal, outcome, loss, kept: await listOldData(journal), health };
+    },
+  };
+}

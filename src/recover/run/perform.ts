@@ -1,0 +1,67 @@
+/** Runs the confirmed steps on this host, and keeps its journal. */
+import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { LossAccount } from '../../loss/types.ts';
+import type { ProcedureOutcome } from '../../member/procedure.ts';
+import { command } from '../../util/quote.ts';
+import type { RecoverContext } from '../context.ts';
+import { hasStoppedHost } from '../decide/progress.ts';
+import type { LocalMember } from '../host/types.ts';
+import { retireJournal, type SavedJournal, saveJournal } from '../journal.ts';
+import type { Findings } from '../plan.ts';
+import { type RecoveryStep, runSteps, withHostState } from '../steps.ts';
+
+/** One run of `recover` on this host, after its decision. */
+export interface HostRun {
+  readonly context: RecoverContext;
+  /** As it is now. */
+  readonly member: LocalMember;
+  /** Of the last recovery or join on this host. */
+  readonly journal: SavedJournal | undefined;
+  readonly findings: Findings;
+  /** Receives the progress of the steps. */
+  readonly stepProgress: RecoverContext['progress'];
+}
+
+/** What each mode has for its screen. Nothing has been changed yet. */
+export interface PreparedRun {
+  readonly loss: LossAccount;
+  readonly steps: readonly { readonly name: string; readonly title: string }[];
+}
+
+/**
+ * Runs the steps that are left. A new journal replaces that of the last run.
+ * @param loss what the operator has seen
+ */
+export async function perform<Journal extends SavedJournal>(
+  { context, journal: last, stepProgress }: HostRun,
+  journal: Journal,
+  steps: readonly RecoveryStep<Journal>[],
+  loss: LossAccount,
+): Promise<ProcedureOutcome> {
+  if (last !== undefined && last !== journal) {
+    journal.wasStopped = hasStoppedHost(last);
+    await retireJournal(last);
+  }
+  journal.loss = loss;
+  journal.flags ??= context.flagsFor?.('recover');
+  const outcome = await runSteps(steps, journal, { ...context, progress: stepProgress }).catch(async (error: unknown) => {
+    throw await withHostState(error, journal.member, journal, true);
+  });
+  journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
+  await saveJournal(journal);
+  return outcome;
+}
+
+/**
+ * Adds the command that saves the writes which only the moved data has. It is no note of a step, because a resume skips
+ * the steps that are done.
+ */
+export function withSaveCommand(outcome: ProcedureOutcome, { givenUp }: LossAccount, moved: DataPaths | undefined): ProcedureOutcome {
+  // Without a revision, the data cannot be read.
+  const onDisk = givenUp.find(({ kind, until }) => kind === 'disk' && until !== null);
+  if (onDisk === undefined || moved === undefined) return outcome;
+  const walFlag = moved.walDir === undefined ? [] : ['--from-wal-dir', moved.walDir];
+  const save = command('etcd-warden', 'export', moved.dataDir, 'old.db', ...walFlag);
+  const found = `the data that was moved aside ${onDisk.certainty === 'lost' ? 'has' : 'may have'} writes that the recovered data lacks`;
+  return { ...outcome, warnings: [...outcome.warnings, `${found}. \`${save}\` saves it for \`diff\` and \`get --put\``] };
+}

@@ -1,0 +1,95 @@
+/** Prepares and runs `recover --undo` on this host. */
+import type { DataPaths } from '../../local-data/data-dir.ts';
+import { accountOf } from '../../loss/account.ts';
+import type { LossAccount, OtherHistory } from '../../loss/types.ts';
+import type { ProcedureOutcome } from '../../member/procedure.ts';
+import { compareCopies, readAccount } from '../../restore/loss/compare.ts';
+import { emptyCopy, endingAt, readDiskCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
+import { isWholeDisk } from '../../restore/loss/source.ts';
+import type { DataCopy } from '../../restore/loss/types.ts';
+import { locationOf, othersOf } from '../decide/members.ts';
+import { mayBeInUse } from '../decide/progress.ts';
+import type { Command, UndoDecision } from '../decide/types.ts';
+import { locateOldData, locateUndoneData } from '../host/old-data.ts';
+import type { RebuildJournal, SavedJournal } from '../journal.ts';
+import { readStoredHistories } from '../loss.ts';
+import { readWritten, undoSteps, type WrittenSince } from '../undo.ts';
+import { writtenOmissionsOf } from '../writes.ts';
+import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
+
+export interface PreparedUndo extends PreparedRun {
+  /** Set if this undo ends a cluster that clients may have used. */
+  readonly written: WrittenSince | undefined;
+  run(): Promise<ProcedureOutcome>;
+}
+
+export async function prepareUndo(host: HostRun, decision: UndoDecision, journal: SavedJournal, { lost }: Command): Promise<PreparedUndo> {
+  const { context, findings } = host;
+  const { cluster, again } = decision;
+  journal.done = journal.done.filter((step) => !again.includes(step));
+  const written = journal.mode === 'rebuild' && cluster !== undefined ? await readWritten(journal, context) : undefined;
+  const loss = await readUndoLoss(host, journal, { cluster, written });
+  const steps = undoSteps(journal, { lost, cluster, recorded: findings.recorded });
+  return {
+    written,
+    loss,
+    steps,
+    async run() {
+      journal.state = 'undoing';
+      journal.owesStores = false;
+      const outcome = await perform(host, journal, steps, loss);
+      return withSaveCommand(outcome, loss, await locateUndoneData(journal));
+    },
+  };
+}
+
+type Successor = Pick<UndoDecision, 'cluster'> & Pick<PreparedUndo, 'written'>;
+
+/** The old data of this host is kept. */
+async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, written }: Successor): Promise<LossAccount> {
+  const { signal } = host.context;
+  const { member } = journal;
+  const kept = member.hasData ? await readDiskCopy((await locateOldData(journal)) ?? member, signal) : emptyCopy(member.dataDir);
+  if (!mayBeInUse(journal)) return accountOf(kept.history, []);
+  const newData = await readNewData(host, journal);
+  if (journal.mode === 'join') {
+    const remainsIn = `cluster ${journal.successor} as long as it runs, and in the data that is moved aside`;
+    return readAccount(kept, [withHistory(newData, { remainsIn })], signal);
+  }
+
+  const absent = othersOf(cluster === undefined ? [] : [cluster]);
+  const others = absent.map((other) => unreadableCopy('member', locationOf(other), 'it does not respond as a member of the new cluster'));
+  others.push(...sourceBeyondOldData(journal, newData), ...(await readStoredBeyond(newData, host)));
+  const sinceRecovery = writesSinceRecovery(journal, newData, written);
+  return accountOf(kept.history, [sinceRecovery, ...(await compareCopies(kept, others, signal))], writtenOmissionsOf(written?.keys));
+}
+
+async function readNewData({ member, context }: HostRun, journal: SavedJournal): Promise<DataCopy> {
+  const paths: DataPaths = (await locateUndoneData(journal)) ?? member;
+  const disk = await readDiskCopy(paths, context.signal);
+  return withHistory(disk, { isWritable: !journal.done.includes('undo-stop-etcd') });
+}
+
+/** etcd-warden writes a few keys of its own, so the count of the clients' keys decides if there is one. */
+function writesSinceRecovery({ restoreRecord }: RebuildJournal, { history }: DataCopy, written: WrittenSince | undefined): OtherHistory {
+  if (written?.keys?.written === 0 && written.keys.deleted === 0) return { ...history, evidence: { kind: 'contained' } };
+  if (restoreRecord === undefined) return { ...history, evidence: { kind: 'none', reason: 'its first revision is not recorded' } };
+  return { ...history, evidence: { kind: 'forked', after: restoreRecord.revision } };
+}
+
+/** The recovery may have used newer data than this host had. */
+function sourceBeyondOldData({ rebuild: { source, revision }, member }: RebuildJournal, newData: DataCopy): DataCopy[] {
+  if (isWholeDisk(source, member.dataDir)) return [];
+  const name = 'id' in source ? source.id : source.path;
+  return [withHistory(endingAt(newData, revision), { kind: source.kind, name, isWritable: false })];
+}
+
+/** Returns the stored histories that the new data does not contain. */
+async function readStoredBeyond(newData: DataCopy, { context }: HostRun): Promise<DataCopy[]> {
+  const beyond: DataCopy[] = [];
+  for (const copy of (await readStoredHistories(context)).copies) {
+    const { verdict } = await readAccount(newData, [copy], context.signal);
+    if (verdict !== 'none') beyond.push(copy);
+  }
+  return beyond;
+}

@@ -1,0 +1,124 @@
+/** Gathers the evidence for the account: compares the last records that two histories should have in common. */
+import { withFile } from '../../archive/file-access.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { fingerprintOf } from '../../catalog/history/fingerprints.ts';
+import { firstRecordOf } from '../../changes/recorder/revision-chain.ts';
+import { TAIL_REVISIONS } from '../../changes/segments/tail.ts';
+import { asError } from '../../errors.ts';
+import { watchMember } from '../../etcd/client/watch.ts';
+import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
+import { parseFingerprint } from '../../format/fingerprint.ts';
+import { accountOf } from '../../loss/account.ts';
+import { type Digests, evidenceOf } from '../../loss/evidence.ts';
+import type { Evidence, LossAccount, Omission, OtherHistory } from '../../loss/types.ts';
+import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import type { DataCopy, Records } from './types.ts';
+
+const COMPARE_TIMEOUT_MS = 5_000;
+/** Revision 1 has no record. */
+const FIRST_WRITE = 2n;
+
+type ReadableRecords = Exclude<Records, { kind: 'unreadable' }>;
+
+/** The revisions to compare. Both ends are inclusive. */
+interface Sample {
+  readonly first: bigint;
+  readonly last: bigint;
+  readonly salt: string;
+}
+
+/** @throws only when the signal aborts */
+export async function readAccount(
+  kept: DataCopy,
+  others: readonly DataCopy[],
+  signal: AbortSignal,
+  omissions: readonly Omission[] = [],
+): Promise<LossAccount> {
+  return accountOf(kept.history, await compareCopies(kept, others, signal), omissions);
+}
+
+/** @throws only when the signal aborts */
+export function compareCopies(kept: DataCopy, others: readonly DataCopy[], signal: AbortSignal): Promise<OtherHistory[]> {
+  return Promise.all(others.map(async (other) => ({ ...other.history, evidence: await readEvidence(kept, other, signal) })));
+}
+
+async function readEvidence(kept: DataCopy, other: DataCopy, signal: AbortSignal): Promise<Evidence> {
+  const [ours, theirs] = [kept.records, other.records];
+  if (theirs.kind === 'unreadable') return { kind: 'none', reason: theirs.reason };
+  if (ours.kind === 'unreadable') return { kind: 'none', reason: `the kept data cannot be compared: ${ours.reason}` };
+  if (ours.kind === 'stored' && theirs.kind === 'stored') {
+    if (ours.branch === theirs.branch) return { kind: 'same' };
+    if (ours.salt !== theirs.salt) return { kind: 'none', reason: 'it is of another cluster' };
+  }
+  const sample = sampleOf(kept, other);
+  if (sample === undefined) return { kind: 'none', reason: 'they have no revision in common' };
+  try {
+    const [ourDigests, theirDigests] = await withTimeout(COMPARE_TIMEOUT_MS, signal, (limited) =>
+      Promise.all([readDigests(ours, sample, limited), readDigests(theirs, sample, limited)]),
+    );
+    return evidenceOf(ourDigests, theirDigests, sample.last);
+  } catch (error) {
+    signal.throwIfAborted();
+    return { kind: 'none', reason: `the comparison failed: ${asError(error).message}` };
+  }
+}
+
+function sampleOf(one: DataCopy, other: DataCopy): Sample | undefined {
+  if (one.history.revision === undefined || other.history.revision === undefined) return undefined;
+  const ends = [BigInt(one.history.revision), BigInt(other.history.revision)] as const;
+  const last = ends[0] < ends[1] ? ends[0] : ends[1];
+  if (last < FIRST_WRITE) return undefined;
+  const first = last - BigInt(TAIL_REVISIONS);
+  // Stored fingerprints have their salt already.
+  const stored = [one.records, other.records].find((records) => records.kind === 'stored');
+  return { first: first < FIRST_WRITE ? FIRST_WRITE : first, last, salt: stored?.salt ?? '' };
+}
+
+async function readDigests(records: ReadableRecords, sample: Sample, signal: AbortSignal): Promise<Digests> {
+  if (records.kind === 'database') return readFromDatabase(records.path, sample, signal);
+  if (records.kind === 'member') return readFromMember(records, sample, signal);
+  const digests = new Map<bigint, string>();
+  for (const text of records.fingerprints) {
+    const fingerprint = parseFingerprint(text);
+    if (fingerprint?.sub === 0n) digests.set(fingerprint.main, text);
+  }
+  return digests;
+}
+
+function readFromDatabase(path: string, { first, last, salt }: Sample, signal: AbortSignal): Promise<Digests> {
+  return withFile(path, async (file) => {
+    const digests = new Map<bigint, string>();
+    const bucket = await (await openBolt(file, signal)).bucket('key', signal);
+    if (bucket === undefined) return digests;
+    const from = encodeRevision({ main: first, sub: 0n, tombstone: false });
+    for await (const batch of bucket.batches({ from, signal })) {
+      for (const record of batch) {
+        if (!isRevision(record.key) || mainOf(record.key) > last) return digests;
+        if (subOf(record.key) === 0n) digests.set(mainOf(record.key), fingerprintOf(record, salt));
+      }
+    }
+    return digests;
+  });
+}
+
+/** A watch replays old revisions, also on a member without a quorum. */
+async function readFromMember(member: Extract<Records, { kind: 'member' }>, sample: Sample, signal: AbortSignal): Promise<Digests> {
+  const digests = new Map<bigint, string>();
+  let compacted = 0n;
+  const onResponse = ({ events, canceled, compactRevision }: WatchResponse): 'stop' | undefined => {
+    compacted = compactRevision;
+    for (const record of events.map(firstRecordOf)) {
+      if (!digests.has(record.main)) digests.set(record.main, fingerprintOf(record, sample.salt));
+      if (record.main >= sample.last) return 'stop';
+    }
+    return canceled ? 'stop' : undefined;
+  };
+  const { access, endpoint } = member;
+  // etcd may have only a part of the revision at which it compacted, so the watch starts one revision early.
+  const from = sample.first - 1n;
+  await watchMember(access, { endpoint, from, signal, onResponse, progressIntervalMs: COMPARE_TIMEOUT_MS, needsLeader: false });
+  if (compacted > from && compacted < sample.last) return readFromMember(member, { ...sample, first: compacted + 1n }, signal);
+  digests.delete(from);
+  return digests;
+}

@@ -1,0 +1,71 @@
+/** Makes the account of a restore that replaces existing data. */
+import { resolve } from 'node:path';
+import type { JobContext } from '../../context.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { LossAccount, Omission } from '../../loss/types.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare.ts';
+import { readAccount } from './compare.ts';
+import { readDiskCopy } from './copies.ts';
+import { type FixedSource, isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from './source.ts';
+import { listStoredData, openBackupsOf, readStoredCopies } from './stored.ts';
+
+export interface Replacing {
+  readonly source: RestoreOptions['source'];
+  readonly prepared: PreparedRestore;
+  /** The data that is moved aside. */
+  readonly replaced: readonly DataPaths[];
+}
+
+/** @throws only when the signal aborts */
+export async function readRestoreLoss(
+  { source, prepared, replaced }: Replacing,
+  inputs: RestoreInputs,
+  { signal, now }: JobContext,
+): Promise<LossAccount> {
+  const { only, without } = prepared.request.content;
+  const kept: KeptSource = {
+    source: fixedSourceOf(source, prepared),
+    revision: String(revisionReached(prepared)),
+    dropsLog: (prepared.survivor?.lostEntries ?? 0) > 0,
+    only: only.map(String),
+    without: without.map(String),
+  };
+  const stored = inputs.catalog && (await listStoredData(inputs.catalog, inputs, signal));
+  const inStores = stored === undefined ? [] : await readStoredCopies(stored, openBackupsOf(stored.catalog), signal);
+  const otherDisks = replaced.filter(({ dataDir }) => !isWholeDisk(kept.source, dataDir));
+  const onDisks = await Promise.all(otherDisks.map((paths) => readDiskCopy(paths, signal)));
+  const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), laterWritesOf(kept, now())];
+  return readAccount(await readSourceCopy(kept, stored, signal), [...onDisks, ...inStores], signal, omissions);
+}
+
+/** Returns what is damaged in the raft log of the source, or cannot be applied. */
+export function raftLogLossOf({ survivor }: PreparedRestore): Omission[] {
+  if (survivor === undefined) return [];
+  const { log, lostEntries = 0, noEtcd } = survivor;
+  const messages = [...(log?.warnings ?? [])];
+  if (lostEntries > 0 && noEtcd !== undefined) {
+    const entries = lostEntries === 1 ? 'raft log entry' : `${lostEntries} raft log entries`;
+    messages.push(`the last ${entries}, because ${noEtcd.reason}. To keep them, add --etcd with an etcd binary of the same release`);
+  }
+  return messages.map((message) => ({ certainty: 'lost', message }));
+}
+
+/** Returns the revision of the source. For a raft log it is an estimate: nearly every entry creates one revision. */
+export function revisionReached({ request, summary, chosen, survivor }: PreparedRestore): bigint {
+  const applied = BigInt((survivor?.log?.unapplied ?? 0) - (survivor?.lostEntries ?? 0));
+  const ofDatabase = summary?.head.revision ?? BigInt(chosen?.backup.manifest.revision ?? 0);
+  return chosen?.recoveryPoint?.revision ?? request.content.revision ?? ofDatabase + applied;
+}
+
+export function fixedSourceOf(source: RestoreOptions['source'], { request, chosen, survivor }: PreparedRestore): FixedSource {
+  const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
+  if ('member' in source) {
+    const reconstruction = survivor?.reconstruction;
+    const { path, walDir, onto = reconstruction?.backup } = source.member;
+    return { kind: 'disk', path, walDir, onto, revision, reconstruction };
+  }
+  if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision };
+  const { id, asOfMs } = request.source.backup!;
+  const time = new Date(chosen?.timeBracket?.before?.timeMs ?? asOfMs).toISOString();
+  return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };
+}

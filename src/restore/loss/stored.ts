@@ -1,0 +1,99 @@
+/** Finds the histories in the stores: the newest backup of a generation, and the change log after it. */
+import { saltOf } from '../../catalog/history/fingerprints.ts';
+import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
+import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
+import { coverage } from '../../changes/segments/segments.ts';
+import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
+import { openGenerationsOf } from '../../loss/generations.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import type { RestoreInputs } from '../prepare.ts';
+import { unreadableCopy } from './copies.ts';
+import type { DataCopy } from './types.ts';
+
+const TAIL_TIMEOUT_MS = 10_000;
+
+export interface StoredData extends StoredChanges, Pick<RestoreInputs, 'stores' | 'identities'> {
+  readonly catalog: Catalog;
+}
+
+export type StoreInputs = Pick<RestoreInputs, 'stores' | 'changeStores' | 'identities'>;
+
+/** @throws only when the signal aborts */
+export async function listStoredData(catalog: Catalog, inputs: StoreInputs, signal: AbortSignal): Promise<StoredData> {
+  const hasFailed = (name: string): boolean => catalog.unreachable.some(({ store }) => store === name);
+  const stores = (inputs.changeStores ?? inputs.stores).filter(({ name }) => !hasFailed(name));
+  const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
+  return { catalog, stores, identities: inputs.identities, segments, unreachable: [...catalog.unreachable, ...unreachable] };
+}
+
+/** Returns the newest backup of each history that no operator has given up, oldest first. */
+export function openBackupsOf(catalog: Catalog): Backup[] {
+  const counting = catalog.backups.filter((backup) => isUsable(backup) && backup.supersededBy === undefined);
+  const generations = catalog.generations.filter(({ lineage }) => counting.some(({ manifest }) => manifest.lineage === lineage));
+  return openGenerationsOf(generations).flatMap(({ lineage }) => counting.findLast(({ manifest }) => manifest.lineage === lineage) ?? []);
+}
+
+/** The cluster may be superseded. */
+export function newestBackupOf({ backups }: Pick<Catalog, 'backups'>, clusterId: string): Backup | undefined {
+  return backups.findLast((backup) => isUsable(backup) && backup.manifest.clusterId === clusterId);
+}
+
+/** Returns the arguments of `recover` and `restore` for this backup and all of the change log that continues it. */
+export function newestSourceOf({ id, manifest }: Backup, { segments }: Pick<StoredData, 'segments'>): string[] {
+  const revision = BigInt(manifest.revision);
+  const ranges = coverage(segments.filter(({ lineage }) => lineage === manifest.lineage));
+  const continuing = ranges.find(({ first, last }) => first <= revision + 1n && last > revision);
+  return continuing === undefined ? [id] : [id, '--revision', String(continuing.last)];
+}
+
+/** Returns where the history of each backup ends, and the stores that may have more. */
+export async function readStoredCopies(stored: StoredData, backups: readonly Backup[], signal: AbortSignal): Promise<DataCopy[]> {
+  const ends = await Promise.all(backups.map((backup) => readStoredCopy(stored, backup, lastRevisionOf(backup, stored), signal)));
+  const unlisted = stored.unreachable.map(({ store }) => unreadableCopy('store', store, 'it cannot be listed'));
+  return [...ends, ...unlisted];
+}
+
+/** @param revision may be in the change log after the backup */
+export async function readStoredCopy(stored: StoredData, backup: Backup, revision: bigint, signal: AbortSignal): Promise<DataCopy> {
+  const { id: name, manifest } = backup;
+  const isInChangeLog = revision > BigInt(manifest.revision);
+  const ofChangeLog = isInChangeLog ? await readLastFingerprints(stored, backup, revision, signal) : [];
+  const fingerprints = [...(manifest.history?.records ?? []), ...ofChangeLog];
+  const raftIndex = revision === BigInt(manifest.revision) ? manifest.history?.raftIndex : undefined;
+  return {
+    history: { kind: isInChangeLog ? 'changes' : 'backup', name, revision: String(revision), raftIndex },
+    records: { kind: 'stored', branch: branchOf(backup, stored.catalog), salt: saltOf(manifest), fingerprints },
+  };
+}
+
+function isUsable(backup: Backup): boolean {
+  return !isImported(backup) && backup.suspect === undefined && backup.state !== 'damaged';
+}
+
+function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): bigint {
+  const ends = segments.filter(({ lineage }) => lineage === manifest.lineage).map(({ last }) => last);
+  return ends.reduce((most, last) => (last > most ? last : most), BigInt(manifest.revision));
+}
+
+/** Within a lineage, each backup was compared with the one before it, except at a seam. */
+function branchOf(backup: Backup, { seams }: Catalog): string {
+  if (isImported(backup)) return backup.id;
+  const { lineage } = backup.manifest;
+  return seams.findLast((seam) => seam.lineage === lineage && seam.asOfMs <= backup.asOfMs)?.id ?? lineage;
+}
+
+/** @returns nothing unless a readable segment ends at this revision */
+async function readLastFingerprints(
+  stored: StoredData,
+  { manifest }: Backup,
+  revision: bigint,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { segments, stores, identities } = stored;
+  const segment = segments.find(({ lineage, last }) => lineage === manifest.lineage && last === revision);
+  if (segment === undefined || segment.bytes > MAX_SEGMENT_BYTES) return [];
+  const reading = withTimeout(TAIL_TIMEOUT_MS, signal, (limited) => readTail([segment], { stores, identities, signal: limited }));
+  const tail = await reading.catch(() => undefined);
+  signal.throwIfAborted();
+  return tail?.salt === saltOf(manifest) ? tail.records : [];
+}
