@@ -5,7 +5,8 @@ import { explainCall } from './client/call-errors.ts';
 import { ConnectionError, includesTimeout, memberErrorOf, upstreamMessage, withoutInternalFields } from './error-causes.ts';
 import { dialTimeout, failure } from './transport/http2-call.ts';
 import { combineEndpointErrors } from './cluster/cluster-selection.ts';
-import { isDialTimeout, isStopped } from './cluster/cluster-view.ts';
+import { isStopped } from './cluster/cluster-view.ts';
+import { isHang } from './cluster/presence.ts';
 
 const CALL = { endpoint: 'http://10.0.0.1:2379', method: 'Maintenance/Status', user: undefined, signal: undefined, deadlineMs: 5_000 };
 
@@ -16,13 +17,13 @@ function reworded(error: Error): Error {
 test('a refused connection means a stopped member, whatever our message says', () => {
   const refused = reworded(explainCall(failure(Code.UNAVAILABLE, 'connect ECONNREFUSED 10.0.0.1:2379'), CALL));
   expect(isStopped(memberErrorOf(refused))).toBe(true);
-  expect(isDialTimeout(memberErrorOf(refused))).toBe(false);
+  expect(isHang(memberErrorOf(refused))).toBe(false);
   expect(isStopped(memberErrorOf(new WardenError('unreachable', 'no ECONNREFUSED here')))).toBe(false);
 });
 
 test('a dial timeout is recognized, whatever our message says', () => {
   const late = reworded(explainCall(reworded(dialTimeout(2_000)), CALL));
-  expect(isDialTimeout(memberErrorOf(late))).toBe(true);
+  expect(isHang(memberErrorOf(late))).toBe(true);
   expect(isStopped(memberErrorOf(late))).toBe(false);
 });
 

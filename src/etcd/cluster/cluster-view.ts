@@ -7,11 +7,6 @@ export function isStopped(error: MemberError | undefined): boolean {
   return error?.connection === 'refused';
 }
 
-/** Whether the dial timeout expired. */
-export function isDialTimeout(error: MemberError): boolean {
-  return error.connection === 'dial-timeout';
-}
-
 export interface Absent {
   readonly endpoint: string;
   readonly name: string | undefined;

@@ -51,7 +51,8 @@ export function isBriefHang(error: MemberError | undefined, waitedMs: number): b
   return isHang(error) && waitedMs < MIN_HANG_MS;
 }
 
-function isHang(error: MemberError | undefined): boolean {
+/** Whether the request timeout or the dial timeout expired. */
+export function isHang(error: MemberError | undefined): boolean {
   return error?.code === 'timeout' || error?.connection === 'dial-timeout';
 }
 

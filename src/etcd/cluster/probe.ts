@@ -13,7 +13,7 @@ import { ConnectionError, memberErrorOf, upstreamMessage } from '../error-causes
 import { hex } from '../ids.ts';
 import { fetchMemberListFromDatabase } from './database-member-list.ts';
 import { isListening } from './address-probes.ts';
-import { isBriefHang, isDropped, isMajorityDown, presenceOf, REACH_HINT } from './presence.ts';
+import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT } from './presence.ts';
 import { selectCluster, distinctMembers, type Identity, combineEndpointErrors } from './cluster-selection.ts';
 import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clusters.ts';
@@ -260,7 +260,8 @@ class ClusterProbe {
   async #fetchStatus(url: string): Promise<MemberStatus | Error> {
     const { dialTimeoutMs, user } = this.#access;
     const settled = new AbortController();
-    const signal = AbortSignal.any([settled.signal, this.#closed.signal]);
+    const callerSignals = this.#options.signal === undefined ? [] : [this.#options.signal];
+    const signal = AbortSignal.any([settled.signal, this.#closed.signal, ...callerSignals]);
     const delayMs = Math.min(TCP_CHECK_DELAY_MS, Math.floor(dialTimeoutMs / 4));
     const tcpCheck = sleep(delayMs, undefined, { signal })
       .then(async () => {
@@ -269,15 +270,14 @@ class ClusterProbe {
         return { listens, hasTimedOut: !listens && timeout.aborted };
       })
       .catch(() => ({ listens: true, hasTimedOut: false }));
-    const stop = AbortSignal.any([signal, ...(this.#options.signal === undefined ? [] : [this.#options.signal])]);
-    const status = this.#client(url).status(stop).catch(asError);
+    const status = this.#client(url).status(signal).catch(asError);
+    const droppedError = (): Error => new ConnectionError('dropped', `no connection to ${url} within ${dialTimeoutMs} ms`);
     // Without quorum, the call waits for the authentication to fail, and would only then start to wait for a dead host.
-    const dropped = tcpCheck.then(({ hasTimedOut }) =>
-      hasTimedOut && user !== undefined ? new ConnectionError('dropped', `no connection to ${url} within ${dialTimeoutMs} ms`) : status,
-    );
+    const dropped = tcpCheck.then(({ hasTimedOut }) => (hasTimedOut && user !== undefined ? droppedError() : status));
     let response = await Promise.race([status, dropped]);
-    if (response instanceof ConnectionError && response.failure === 'dial-timeout' && !(await tcpCheck).listens)
-      response = new ConnectionError('dropped', response.message, { cause: response });
+    // The request timeout can expire before the dial timeout, so neither shows whether the host accepted the connection.
+    const seemsToHang = response instanceof Error && isHang(memberErrorOf(response));
+    if (seemsToHang && !(await tcpCheck).listens) response = droppedError();
     settled.abort();
     this.#responses.set(url, response);
     return response;

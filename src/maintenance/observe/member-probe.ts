@@ -3,16 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { isListening } from '../../etcd/cluster/address-probes.ts';
+import { type PortState, probePort } from '../../etcd/cluster/port-state.ts';
 import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
-import { isDialTimeout, isStopped } from '../../etcd/cluster/cluster-view.ts';
+import { isStopped } from '../../etcd/cluster/cluster-view.ts';
 import { rateOf } from '../planner/defrag-rate.ts';
 import type { MemberState, MaintenanceHistory } from '../planner/types.ts';
 import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
 import type { MetricsReader } from './metrics.ts';
 import type { MetricsReading } from './metrics-parser.ts';
 import { quotaOf } from './quota.ts';
-import { isDropped, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
+import { isDropped, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 
 export interface MemberProbeContext {
   readonly access: ClusterAccess;
@@ -23,7 +23,7 @@ export interface MemberProbeContext {
 }
 
 /** A listed member or, if there is no member list, an endpoint that does not respond. */
-export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error'> {
+export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error' | 'presence'> {
   readonly id: string;
   readonly name: string;
   readonly voter: boolean;
@@ -34,10 +34,22 @@ export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs
 export function probeTargetsOf(view: ClusterView): ProbeTarget[] {
   const { members, listed, silent } = view;
   const known = members.map((member): ProbeTarget => {
-    const { id, name, learner, status, askedAt, readMs, error } = member;
+    const { id, name, learner, status, askedAt, readMs, error, presence } = member;
     const unknown = unknownOf(member, view);
     // A member publishes its name when it starts.
-    return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt, readMs, error, unknown };
+    const neverStarted = name === '';
+    return {
+      id: hex(id),
+      name: name || hex(id),
+      voter: !learner,
+      neverStarted,
+      status,
+      askedAt,
+      readMs,
+      error,
+      unknown,
+      ...(presence && { presence }),
+    };
   });
   if (listed !== undefined) return known;
   // These endpoints may be voters, so the members that respond may not be the whole cluster.
@@ -76,7 +88,7 @@ const COMPACTION_DROP_BYTES = 256 * 1024;
 export async function probeMember(target: ProbeTarget, context: MemberProbeContext, signal: AbortSignal): Promise<ObservedMember> {
   const { status } = target;
   // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
-  const [metrics, unresponsive] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
+  const [metrics, port] = await Promise.all([fetchReadings(target, context, signal), probeAbsentPort(target, signal)]);
   const last = metrics.readings.at(-1);
   // A second status would wait for the failed authentication again.
   const canAsk = status !== undefined && status.balanced !== true && target.error?.code !== 'login-needs-quorum';
@@ -85,21 +97,27 @@ export async function probeMember(target: ProbeTarget, context: MemberProbeConte
   // The metric is -1 before the first compaction.
   const compacted = status === undefined ? undefined : last?.compactRevision;
   return {
-    state: stateOf(target, { ...metrics, compacting, silent: unresponsive }, context),
+    state: stateOf(target, { ...metrics, compacting, ...absenceOf(target, port) }, context),
     compactRevision: compacted === undefined ? undefined : BigInt(Math.max(0, compacted)),
   };
 }
 
-const CONNECT_TIMEOUT_MS = 2_000;
+/** @returns the state of the client port; undefined if the member responds, or was not queried */
+async function probeAbsentPort({ status, askedAt, error }: ProbeTarget, signal: AbortSignal): Promise<PortState | undefined> {
+  if (status !== undefined || askedAt === undefined) return undefined;
+  if (isStopped(error)) return 'refused';
+  if (isDropped(error)) return 'unknown';
+  return probePort(askedAt, signal);
+}
 
-/**
- * A process that hangs or is blocked by defragmentation still holds its port. The resulting error depends on the
- * timeouts. A proxy also accepts connections for a dead member, but then closes them.
- */
-async function isUnresponsive({ status, askedAt: probedAt, error }: ProbeTarget, signal: AbortSignal): Promise<boolean> {
-  if (status !== undefined || error === undefined) return false;
-  if (error.code === 'timeout') return true;
-  return probedAt !== undefined && isDialTimeout(error) && isListening(probedAt, { signal, timeoutMs: CONNECT_TIMEOUT_MS });
+/** Tells a blocked member from a dead one. A member is neither if the evidence is not enough. */
+function absenceOf({ error, presence, unknown }: ProbeTarget, port: PortState | undefined): Pick<MemberState, 'silent' | 'stopped'> {
+  // A blocked process still holds its port. A proxy also accepts connections for a dead member, but then closes them.
+  const silent = port === 'open' && isHang(error);
+  const hasExited = port === 'refused' && unknown === undefined;
+  // A firewall can hide a healthy member from this host, so its peers must have lost it too.
+  const isHostGone = port === 'unknown' && presence === 'disconnected';
+  return { silent, stopped: hasExited || isHostGone };
 }
 
 interface Readings {
@@ -150,7 +168,7 @@ async function isCompacting(
 
 function stateOf(
   { id, name, voter, neverStarted, status, readMs, error, unknown }: ProbeTarget,
-  { readings, gaugesError, compacting, silent: unresponsive }: Readings & Pick<MemberState, 'compacting' | 'silent'>,
+  { readings, gaugesError, compacting, silent, stopped }: Readings & Pick<MemberState, 'compacting' | 'silent' | 'stopped'>,
   { past, configuredQuota }: MemberProbeContext,
 ): MemberState {
   const { leader, ...reported } = status ?? ABSENT;
@@ -160,8 +178,8 @@ function stateOf(
     voter,
     neverStarted: neverStarted && status === undefined,
     reachable: status !== undefined,
-    silent: unresponsive,
-    stopped: status === undefined && unknown === undefined && isStopped(error),
+    silent,
+    stopped,
     ...(unknown && { unknown }),
     error: error?.message,
     endpoint: reported.endpoint,

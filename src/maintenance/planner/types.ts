@@ -47,7 +47,7 @@ export interface MemberState {
   readonly error: string | undefined;
   /** The member is unresponsive: it accepts connections but does not respond, so it may be blocked rather than dead. */
   readonly silent: boolean;
-  /** The host refuses connections, so etcd is not running. */
+  /** The member is certainly down: its host refuses connections, or neither this host nor its peers reach it. */
   readonly stopped: boolean;
   /**
    * Set if this host cannot query the member, or only through a proxy, although it may be healthy. `isRunning`: there is

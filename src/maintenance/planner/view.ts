@@ -50,7 +50,7 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
     noSpace,
     orphans,
     recovering,
-    // The daemon continues without a single member that is certainly not running (gates-degraded.ts).
+    // The daemon continues without a single member that is certainly down (gates-degraded.ts).
     degraded:
       recovering &&
       (request.kind === 'defrag'
@@ -79,7 +79,7 @@ export function memberCommand(kind: 'remove' | 'replace', name: string, { noSpac
 
 /** Explains why recovery may continue although a member is down. */
 export function whyDegraded({ request }: Pick<View, 'request'>): string {
-  return request.kind === 'routine' ? 'its process is not running, and the cluster rejects writes anyway' : '--degraded allows this';
+  return request.kind === 'routine' ? 'it is certainly down, and the cluster rejects writes anyway' : '--degraded allows this';
 }
 
 /** Only metrics distinguish a member that is being defragmented from one that hangs forever. */

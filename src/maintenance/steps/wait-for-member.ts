@@ -8,7 +8,7 @@ import { memberOf, pause, unexpectedResult, type StepContext } from './step-cont
 
 /**
  * Waits until the member serves a linearizable read and has caught up. An unresponsive member may still be
- * defragmenting, so this wait has no timeout. A member that refuses connections is dead.
+ * defragmenting, so this wait has no timeout. A member that accepts no connections is dead.
  * @returns the cluster state at that time
  * @throws WardenError `surprise` when the member is dead or does not catch up
  */
@@ -56,6 +56,8 @@ export async function waitUntilServing(member: MemberState, context: StepContext
 }
 
 /** A blocked member still accepts connections. A dead member, or the proxy in front of it, does not. */
-export function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges'> | undefined): boolean {
-  return member !== undefined && !member.reachable && !member.silent && member.gauges?.defragInflight !== true;
+export function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges' | 'unknown'> | undefined): boolean {
+  if (member === undefined || member.reachable || member.silent) return false;
+  const isConnectedToPeers = member.unknown?.isRunning === true;
+  return !isConnectedToPeers && member.gauges?.defragInflight !== true;
 }

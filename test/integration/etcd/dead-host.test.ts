@@ -61,3 +61,11 @@ test('the search for the newest data waits for a dead host only once', async () 
   expect(ranked?.unknown).toBeUndefined();
   expect(events.lastIndexOf('start')).toBeLessThan(events.indexOf('end'));
 });
+
+test.each([500, 1_500, 3_000])(
+  'with a request timeout of %i ms, a dead host is not taken for a member that hangs',
+  async (requestTimeoutMs) => {
+    const { members } = await probeCluster({ ...access, requestTimeoutMs });
+    expect(members.find(({ name }) => name === 'dead')?.error).toMatchObject({ code: 'unreachable', connection: 'dropped' });
+  },
+);

@@ -6,14 +6,15 @@ import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
+import { DEATHS } from '../../support/etcd/dead-host.ts';
 import { type FakeMember, startFakeMember } from '../../support/etcd/fake-member.ts';
 import { drain } from './drain.ts';
 
-test('healthy members and a learner are used, and a dead member is reported once', async () => {
+test.each(DEATHS)('healthy members and a learner are used, and a $death member is reported once', async ({ kill }) => {
   await using cluster = await startCluster({ minor: '3.5', members: 3, learner: true });
   await cluster.fill({ keys: 50, valueBytes: 1_000 });
   const dead = (await cluster.followers())[0]!;
-  await dead.kill();
+  await kill(dead);
   const access = cluster.access();
   const view = await probeCluster(access);
   expect(view.quorum).toBe(true);

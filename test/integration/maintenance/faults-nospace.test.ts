@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { RoundResult } from '../../../src/maintenance/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
+import { DEATHS } from '../../support/etcd/dead-host.ts';
 import {
   ALL,
   offsetClock,
@@ -136,42 +137,46 @@ describe('NOSPACE', () => {
     await expectHealthy(cluster);
   });
 
-  test('with a member down, the daemon recovers after a backup, and defragments the member that returns above its quota', async () => {
-    // A proxy would accept the connections that a dead member refuses.
-    await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA });
-    await exhaustByHistory(cluster);
-    const [down] = await cluster.followers();
-    await down!.kill();
-    const subject = maintained({ directory, cluster });
-    const waiting = await subject.maintain(ROUTINE);
-    expectOutcome(waiting, 'refused');
-    expect(rules(waiting)).toContain('not-saved');
-    expect(kinds(waiting)).not.toContain('defrag');
+  test.each(DEATHS)(
+    'with a member $death, the daemon recovers after a backup, and defragments the member that returns above its quota',
+    async ({ kill }) => {
+      // A proxy would accept the connections that a dead member refuses.
+      await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA });
+      await exhaustByHistory(cluster);
+      const [down] = await cluster.followers();
+      const host = await kill(down!);
+      const subject = maintained({ directory, cluster });
+      const waiting = await subject.maintain(ROUTINE);
+      expectOutcome(waiting, 'refused');
+      expect(rules(waiting)).toContain('not-saved');
+      expect(kinds(waiting)).not.toContain('defrag');
 
-    await subject.backup();
-    const leader = await cluster.leader();
-    const recovered = await subject.maintain(ROUTINE);
-    expectOutcome(recovered, 'done');
-    const defragmented = recovered.actions.filter(({ action }) => action === 'defrag').map(({ member }) => member);
-    expect(defragmented).toHaveLength(2);
-    expect(defragmented.at(-1)).toBe(leader.name);
-    expect(await acceptsPuts(await cluster.leader())).toBe(true);
+      await subject.backup();
+      const leader = await cluster.leader();
+      const recovered = await subject.maintain(ROUTINE);
+      expectOutcome(recovered, 'done');
+      const defragmented = recovered.actions.filter(({ action }) => action === 'defrag').map(({ member }) => member);
+      expect(defragmented).toHaveLength(2);
+      expect(defragmented.at(-1)).toBe(leader.name);
+      expect(await acceptsPuts(await cluster.leader())).toBe(true);
 
-    await down!.restart();
-    await until(async () => (await down!.status()).dbSize >= QUOTA * 0.9, 'the member has no old data');
-    // etcd counts the pages that a compaction freed only at later commits, and an idle etcd commits nothing.
-    await until(
-      async () => !(await acceptsPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
-      'the member has not compacted',
-      { everyMs: 100 },
-    );
-    const repaired = await subject.maintain(ROUTINE);
-    expectOutcome(repaired, 'done');
-    // The member's first write may have raised NOSPACE again, before or after the defragmentation.
-    expect(repaired.actions.filter(({ action }) => action === 'defrag')).toMatchObject([{ member: down!.name }]);
-    expect(await cluster.alarms()).toEqual([]);
-    await expectHealthy(cluster);
-  });
+      await host.powerOn();
+      await down!.restart();
+      await until(async () => (await down!.status()).dbSize >= QUOTA * 0.9, 'the member has no old data');
+      // etcd counts the pages that a compaction freed only at later commits, and an idle etcd commits nothing.
+      await until(
+        async () => !(await acceptsPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
+        'the member has not compacted',
+        { everyMs: 100 },
+      );
+      const repaired = await subject.maintain(ROUTINE);
+      expectOutcome(repaired, 'done');
+      // The member's first write may have raised NOSPACE again, before or after the defragmentation.
+      expect(repaired.actions.filter(({ action }) => action === 'defrag')).toMatchObject([{ member: down!.name }]);
+      expect(await cluster.alarms()).toEqual([]);
+      await expectHealthy(cluster);
+    },
+  );
 
   test('each member is evaluated against its own quota, and NOSPACE stays active while any member is above its threshold', async () => {
     await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: 64 * MIB, proxies: true });

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { program } from '../../../tools/programs.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { DEATHS } from '../../support/etcd/dead-host.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import { startProcess, until } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
@@ -73,9 +74,9 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     }
   });
 
-  test('reports which member is down, and without quorum the local member list of the survivor', async () => {
+  test.each(DEATHS)('reports which member is $death, and without quorum the local member list of the survivor', async ({ kill }) => {
     const [m1, m2, m3] = cluster.members as [Member, Member, Member];
-    await m3.kill();
+    const hosts = [await kill(m3)];
     // The killed member may have been the leader.
     let two: ClusterView | undefined;
     await until(
@@ -88,7 +89,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
       reachable: false,
       error: { code: 'unreachable' },
     });
-    await m2.kill();
+    hosts.push(await kill(m2));
     // The survivor keeps reporting a leader until an election timeout has passed. What counts is that linearizable reads fail.
     const alone = await probeCluster(accessWithShortTimeouts(cluster), { signal: SIGNAL, reads: true });
     expect(alone).toMatchObject({ quorum: false, voters: 3, listed: 'memory' });
@@ -98,6 +99,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     expect(printed.stdout).toMatch(/NO QUORUM, 0 of 3 voters respond, 2 are needed/);
     expect(printed.stdout).toMatch(/m2 +unreachable/);
     expect(printed.stdout).toContain('the member list may be out of date');
+    await Promise.all(hosts.map((host) => host.powerOn()));
     await Promise.all([m2.restart({ wait: false }), m3.restart({ wait: false })]);
     await Promise.all(cluster.members.map((member) => member.waitHealthy()));
   });
