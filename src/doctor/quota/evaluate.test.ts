@@ -224,3 +224,27 @@ describe('a larger quota', () => {
     expect(first(withQuotas(2000, undefined, 2 * GIB, GIB))).toMatchObject({ change: [{ value: String(4 * GIB) }], unchanged: ['m1'] });
   });
 });
+
+describe('a bloated learner', () => {
+  const withLearner = (learnerMib: number, voterMib: number, maintained: boolean): QuotaFacts => {
+    const each = (number: number): Partial<MemberState> => ({
+      voter: number !== 4,
+      dbSize: (number === 4 ? learnerMib : voterMib) * MIB,
+      dbSizeInUse: 100 * MIB,
+    });
+    return facts(0, 0, { state: clusterOf(4, { each }), maintained });
+  };
+
+  test.each([
+    [1760, 'defragmentation-due'],
+    [2000, 'quota-near'],
+  ])('of %i MiB is reported as %s, although a daemon maintains the cluster', (size, code) => {
+    expect(evaluateQuota(withLearner(size, 200, true))).toMatchObject([
+      { code, subject: 'm4', remedy: expect.stringContaining('etcdutl defrag') },
+    ]);
+  });
+
+  test('does not hide a voter that needs defragmentation', () => {
+    expect(evaluateQuota(withLearner(1900, 1700, false)).map(({ subject }) => subject)).toEqual(['m1', 'm4']);
+  });
+});

@@ -1,5 +1,6 @@
 /** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
 import { largestText } from '../../maintenance/planner/live-data.ts';
 import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
@@ -18,11 +19,19 @@ const COMPACTION_SHARE = 0.1;
 export const IN_DANGER: ReadonlySet<FindingCode> = new Set<FindingCode>(['no-space', 'quota-near', 'quota-soon', 'full-of-data']);
 
 export function evaluateQuota(facts: QuotaFacts): QuotaFinding[] {
-  return [...space(facts), ...diskFindings(facts.plan.refusals), ...compaction(facts), ...largeQuota(facts)];
+  const learners = bloatedLearners(facts);
+  const others = facts.state.members.filter((member) => !learners.includes(member));
+  return [
+    ...space(others, facts),
+    ...learners.map(learnerFinding),
+    ...diskFindings(facts.plan.refusals),
+    ...compaction(facts),
+    ...largeQuota(facts),
+  ];
 }
 
 /** Returns the member that uses the largest share of its quota or, without quotas, the largest member. */
-export function fullest({ members }: QuotaFacts['state']): MemberState | undefined {
+export function fullest({ members }: Pick<QuotaFacts['state'], 'members'>): MemberState | undefined {
   const share = (member: MemberState): number => quotaShareOf(sizesOf(member));
   return members.filter(({ reachable }) => reachable).toSorted((a, b) => share(b) - share(a) || b.dbSize - a.dbSize)[0];
 }
@@ -33,10 +42,30 @@ export function isQuotaAssumed({ state, policy }: Pick<QuotaFacts, 'state' | 'po
   return !hasNospaceAlarm(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
 }
 
+/** No maintenance shrinks these members, so they need an operator even where a daemon runs. Under NOSPACE, the recovery advises. */
+function bloatedLearners(facts: QuotaFacts): readonly MemberState[] {
+  const { state, policy } = facts;
+  if (hasNospaceAlarm(state) || isQuotaAssumed(facts)) return [];
+  return state.members.filter((member) => isBloatedLearner(member, policy));
+}
+
+function learnerFinding(learner: MemberState): QuotaFinding {
+  return {
+    code: quotaShareOf(sizesOf(learner)) > LIMITS.near ? 'quota-near' : 'defragmentation-due',
+    subject: learner.name,
+    measured: `the learner ${usedText(learner)}`,
+    evidence: [
+      `${formatBytes(freeBytes(learner))} of its database are free, but etcd does not defragment learners`,
+      'a full learner raises NOSPACE for the whole cluster',
+    ],
+    remedy: learnerRemedy(learner),
+  };
+}
+
 /** Returns at most one finding, because all of them have the same remedies. */
-function space(facts: QuotaFacts): QuotaFinding[] {
+function space(members: readonly MemberState[], facts: QuotaFacts): QuotaFinding[] {
   const { state, forecast: quotaForecast, policy, maintained } = facts;
-  const member = fullest(state);
+  const member = fullest({ members });
   if (member === undefined || isQuotaAssumed(facts)) return [];
   const sizes = sizesOf(member);
   const share = quotaShareOf(sizes);

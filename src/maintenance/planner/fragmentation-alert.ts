@@ -1,6 +1,7 @@
 /** Explains why etcd's own fragmentation alert fires for a member, although maintenance is meant to prevent that. */
-import { isRefused, refused } from './check.ts';
+import { isRefused } from './check.ts';
 import { defragmentation } from './defragmentation.ts';
+import { learnerRefusal } from './learners.ts';
 import type { ClusterState, MemberState, Policy, Refusal } from './types.ts';
 import { viewOf, type View } from './view.ts';
 
@@ -25,9 +26,7 @@ export function alertedMembers(state: ClusterState, policy: Policy): readonly Al
 }
 
 function refusalsFor(member: MemberState, view: View): AlertedMember['refusals'] {
-  const reasons = member.voter
-    ? defragmentation([member], 'routine', view).reasons
-    : [refused('learner', `${member.name} is a learner, and etcd does not defragment learners`)];
+  const reasons = member.voter ? defragmentation([member], 'routine', view).reasons : [learnerRefusal(member, view.policy)];
   return reasons.filter(isRefused).map(({ rule, message }) => ({
     rule,
     message:

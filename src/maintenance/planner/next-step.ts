@@ -6,6 +6,7 @@ import { planRecovery, planDisarm, planOrphanDisarm } from './nospace-recovery.t
 import { defragmentation } from './defragmentation.ts';
 import { simulateStep } from './simulation.ts';
 import { fullOfLiveData } from './live-data.ts';
+import { isBloatedLearner, learnerRefusal } from './learners.ts';
 import { gatesFor } from './gates.ts';
 import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
 import { isRecoveryRequest, mayBeDefragmenting, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
@@ -26,7 +27,7 @@ export function draftPlan(state: ClusterState, policy: Policy, request: RoundReq
   const { action, checks, reasons, complete = false } = obstacles === undefined ? found : harmlessOnly(found, obstacles);
   // An alert rests on this refusal, so no other obstacle may hide it.
   const paused = request.kind === 'routine' && !reasons.some(({ rule }) => rule === 'disk-filled') ? diskFilled(view) : [];
-  const refusals = [...reasons.filter(isRefused), ...paused];
+  const refusals = [...reasons.filter(isRefused), ...paused, ...skippedLearners(view)];
   const times = refusals.flatMap(({ againMs }) => againMs ?? []);
   return {
     action,
@@ -39,6 +40,17 @@ export function draftPlan(state: ClusterState, policy: Policy, request: RoundReq
     ...(isDefragmentingElsewhere(view) ? { frozenElsewhere: true } : {}),
     againMs: times.length === 0 ? undefined : Math.min(...times),
   };
+}
+
+/** `--all` names every learner that it leaves out. A round that goes by thresholds names those that endanger the cluster. */
+function skippedLearners({ request, members, policy, noSpace }: View): readonly Check[] {
+  const coversCluster = request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all');
+  // NOSPACE recovery reports a full learner under the rule `above-threshold`.
+  if (!coversCluster || noSpace.length > 0) return [];
+  const wantsEveryMember = request.kind === 'defrag' && !request.worthwhile;
+  const learners = members.filter(({ voter, reachable }) => !voter && reachable);
+  const skipped = wantsEveryMember ? learners : learners.filter((learner) => isBloatedLearner(learner, policy));
+  return skipped.map((learner) => learnerRefusal(learner, policy));
 }
 
 /**
@@ -102,17 +114,14 @@ function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defr
 }
 
 /** Invalid members are refused before any member is defragmented. */
-function ineligibleAmong(ids: readonly string[], { members }: View): readonly Check[] {
+function ineligibleAmong(ids: readonly string[], { members, policy }: View): readonly Check[] {
   return [...new Set(ids)].sort().flatMap((id) => {
     const member = members.find((each) => each.id === id);
     if (member === undefined) {
       const hint = `the members are ${members.map(({ name }) => name).join(', ')}`;
       return refused('unknown-member', `there is no member ${id}`, { hint });
     }
-    const { name, voter } = member;
-    return voter
-      ? []
-      : refused('learner', `${name} is a learner, and etcd does not defragment learners`, { member: name, hint: 'promote it first' });
+    return member.voter ? [] : learnerRefusal(member, policy);
   });
 }
 

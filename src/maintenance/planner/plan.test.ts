@@ -150,6 +150,14 @@ describe('routine defragmentation', () => {
     expect(plan(clusterOf(3, { each: () => ({ ...TIDY, compacting: true }) }), POLICY, ROUTINE).action).toBeUndefined();
   });
 
+  test('names a learner that it leaves out: always with --all, and otherwise near its quota', () => {
+    const withLearner = (mib: number) =>
+      clusterOf(4, { each: (number) => (number === 4 ? { voter: false, dbSize: mib * MIB, dbSizeInUse: MIB } : TIDY) });
+    expect(rulesOf(plan(withLearner(10), POLICY, defragRequest()))).toContain('learner');
+    expect(rulesOf(plan(withLearner(10), POLICY, ROUTINE))).not.toContain('learner');
+    expect(rulesOf(plan(withLearner(1800), POLICY, ROUTINE))).toContain('learner');
+  });
+
   test('never includes a learner', () => {
     const state = clusterOf(4, { each: (number) => ({ voter: number !== 2, readMs: number === 2 ? undefined : 3 }) });
     expect(stepsOf(plan(state, POLICY, ROUTINE))).toEqual(['defrag 3a', 'defrag 4a', 'move 1a>3a', 'defrag 1a']);

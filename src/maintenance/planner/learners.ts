@@ -1,0 +1,28 @@
+/** etcd rejects Defragment on a learner. But a learner applies every write, and its NOSPACE alarm stops the whole cluster. */
+import { command } from '../../util/quote.ts';
+import { formatBytes } from '../../util/units.ts';
+import { refused, type Check } from './check.ts';
+import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf, wouldFill } from './thresholds.ts';
+import type { MemberState, Policy } from './types.ts';
+
+/** Whether the member is a learner that is near its quota, and that maintenance would shrink if it could. */
+export function isBloatedLearner(member: MemberState, policy: Policy): boolean {
+  const sizes = sizesOf(member);
+  if (member.voter || !isNearQuota(sizes, policy)) return false;
+  return freeBytes(sizes) >= policy.minGain || !wouldFill(sizes.dbSizeInUse, sizes, policy);
+}
+
+export function learnerRefusal(learner: MemberState, policy: Policy): Check {
+  const { name } = learner;
+  const parts = [`${name} is a learner, and etcd does not defragment learners`];
+  if (isBloatedLearner(learner, policy))
+    parts.push(`it uses ${shareText(quotaShareOf(sizesOf(learner)))} of its quota, with ${formatBytes(freeBytes(learner))} free`);
+  return refused('learner', parts.join('; '), { member: name, hint: learnerRemedy(learner) });
+}
+
+/** A learner does not vote, so stopping it does not affect quorum. */
+export function learnerRemedy({ name, version }: MemberState): string {
+  const tool = version.startsWith('3.4.') ? 'etcdctl' : 'etcdutl';
+  const offline = `stop ${name}, run \`${tool} defrag --data-dir DIRECTORY\` as the user of etcd, and start it again`;
+  return `${offline}; or make it a voter first: \`${command('etcd-warden', 'member', 'promote', name)}\``;
+}
