@@ -17,6 +17,7 @@ export interface Request {
   readonly method: string;
   /** The path is not percent-decoded. */
   readonly path: string;
+  readonly query?: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
 }
 
@@ -160,7 +161,8 @@ function handleRequest(request: IncomingMessage, handler: Handler): HttpResponse
     return problem(417, 'expectation-failed', 'the Expect header must be 100-continue');
   if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return BODY_TOO_LONG;
   drain(request);
-  return handler({ method, path: url.split('?', 1)[0] ?? '/', headers });
+  const [path = '/'] = url.split('?', 1);
+  return handler({ method, path, query: new URLSearchParams(url.slice(path.length)), headers });
 }
 
 /** Discards the request body, and closes the connection if the body is too long. */

@@ -1,4 +1,4 @@
-/** HTTP responses. All are JSON, except the metrics and the status page. */
+/** HTTP responses. All are JSON, except `/livez`, the metrics and the status page. */
 import type { ServerResponse } from 'node:http';
 
 export interface HttpResponse {

@@ -1,6 +1,7 @@
-/** The routes of the probes and the API (docs/api.md). */
+/** The routes of the probes and the API (docs/health.md, docs/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
+import { healthResponse, LIVE } from './etcd-probes.ts';
 import { json, problem, type HttpResponse } from './response.ts';
 import type { Handler, Request } from './listener.ts';
 import { pageResponse, render } from './page/response.ts';
@@ -18,8 +19,8 @@ export interface PageOptions {
 }
 
 /**
- * `/healthz` reports only that the process is alive, because restarting the daemon would not fix a stale backup.
- * `/readyz` reports the state of the backups.
+ * `/livez` and `/healthz` report only that the process is alive, because restarting the daemon would not fix a stale backup.
+ * `/readyz` and `/health` report the state of the backups.
  */
 export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions): Handler {
   const metrics = cached(async () => {
@@ -37,14 +38,16 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
   const routes = new Map<string, (request: Request) => HttpResponse | Promise<HttpResponse>>([
     ['/', async (request) => wrongHost(request, hosts) ?? pageResponse(await page(), request)],
     ['/healthz', () => json(200, { alive: true })],
+    ['/livez', () => LIVE],
     ['/readyz', ready],
+    ['/health', ({ query }) => healthResponse(source.ready(), query)],
     ['/metrics', metrics],
   ]);
   const { volume } = source;
   if (volume !== undefined) routes.set('/volume', async () => json(200, await volume()));
   return (request) => {
     const route = routes.get(request.path);
-    if (route === undefined) return problem(404, 'not-found', 'no such path; the paths are /, /healthz, /readyz and /metrics');
+    if (route === undefined) return problem(404, 'not-found', `no such path; the paths are ${[...routes.keys()].join(', ')}`);
     return onlyGet(request) ?? route(request);
   };
 }

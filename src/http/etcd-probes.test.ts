@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { healthResponse } from './etcd-probes.ts';
+
+const reasons = ['no-space', 'too-old', 'too-old'].map((code) => ({ code, message: 'details about 10.0.0.1' }));
+
+test.each([
+  ['', 503, '{"health":"false","reason":"no-space, too-old"}'],
+  ['exclude=unknown&serializable=false', 503, '{"health":"false","reason":"no-space, too-old"}'],
+  ['exclude=NOSPACE', 503, '{"health":"false","reason":"too-old"}'],
+  ['exclude=NOSPACE&exclude=too-old', 200, '{"health":"true","reason":""}'],
+  ['exclude=no-space,%20too-old', 200, '{"health":"true","reason":""}'],
+  ['serializable=true', 200, '{"health":"true","reason":""}'],
+])('an unready daemon responds to /health?%s with %i', (query, status, body) => {
+  expect(healthResponse({ ready: false, reasons, clusters: {} }, new URLSearchParams(query))).toMatchObject({ status, body: `${body}\n` });
+});
