@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { findEtcd, minimalEnvironment } from './etcd-binaries.ts';
 
@@ -25,6 +25,12 @@ test('a missing binary is reported, and an aborted search rejects', async () => 
   await expect(findEtcd('/nowhere/etcd', AbortSignal.abort(new Error('enough')))).rejects.toThrow('enough');
 });
 
-test('etcd binaries get only three environment variables', () => {
-  expect(Object.keys(minimalEnvironment())).toEqual(['PATH', 'LANG', 'ETCDCTL_API']);
+test.each([
+  ['x64', {}],
+  ['arm64', { ETCD_UNSUPPORTED_ARCH: 'arm64' }],
+  ['ia32', { ETCD_UNSUPPORTED_ARCH: '386' }],
+] as const)('on %s, etcd binaries get only the environment variables that they need to start', (arch, needed) => {
+  const spy = vi.spyOn(process, 'arch', 'get').mockReturnValue(arch);
+  onTestFinished(() => spy.mockRestore());
+  expect(minimalEnvironment()).toEqual({ PATH: process.env['PATH'], LANG: 'C', ETCDCTL_API: '3', ...needed });
 });

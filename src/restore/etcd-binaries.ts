@@ -1,5 +1,6 @@
 /** Finds the etcd binaries on this host, and reads their versions. */
 import { execFile } from 'node:child_process';
+import { architectureEnvironment } from '../platform/start/architecture.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
 export interface EtcdBinary {
@@ -18,7 +19,7 @@ const TOOL_VERSION = /^etcd(?:utl|ctl) version: (\d+\.\d+\.\d+)/m;
  * variables as flags, and need no credentials. Without ETCDCTL_API, some builds of etcdctl 3.4 use the v2 API.
  */
 export function minimalEnvironment(): NodeJS.ProcessEnv {
-  return { PATH: process.env['PATH'], LANG: 'C', ETCDCTL_API: '3' };
+  return { PATH: process.env['PATH'], LANG: 'C', ETCDCTL_API: '3', ...architectureEnvironment() };
 }
 
 /** @returns the version of the etcd on the PATH; undefined when there is none */

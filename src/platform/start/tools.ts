@@ -1,6 +1,7 @@
 /** Runs the host's own tools, because only they know its users, ACLs and units. */
 import { execFile } from 'node:child_process';
 import { isRoot } from '../../local-data/owner.ts';
+import { architectureEnvironment } from './architecture.ts';
 import type { Account } from './types.ts';
 
 const TOOL_TIMEOUT_MS = 5_000;
@@ -16,7 +17,8 @@ interface ToolResult {
 export async function runTool(argv: readonly string[], signal: AbortSignal, account?: Account): Promise<ToolResult> {
   const asUser = account && ['setpriv', `--reuid=${account.uid}`, `--regid=${account.gid}`, `--groups=${account.groups.join(',')}`];
   const [binary, ...args] = [...(asUser !== undefined && isRoot() ? asUser : []), ...argv];
-  const options = { signal, timeout: TOOL_TIMEOUT_MS, cwd: '/', env: { PATH: process.env['PATH'], LC_ALL: 'C' } };
+  const env = { PATH: process.env['PATH'], LC_ALL: 'C', ...architectureEnvironment() };
+  const options = { signal, timeout: TOOL_TIMEOUT_MS, cwd: '/', env };
   const result = await new Promise<ToolResult>((resolve) => {
     execFile(binary!, args, options, (error, stdout, stderr) => resolve({ code: error === null ? 0 : error.code, stdout, stderr }));
     // Some failures to execute a file are thrown at once.
