@@ -126,3 +126,11 @@ describe('a unit', () => {
     expect(await unitService(UNIT).findExit(0, signal)).toBe(exit);
   });
 });
+
+test('the log since a start ends with its last line, although an older journalctl counts --lines from --since', async () => {
+  const script = '#!/bin/sh\ncase "$*" in *--since*--lines* | *--lines*--since*) seq 400 ;; *) seq 1000 ;; esac\n';
+  writeFileSync(join(directory, 'journalctl'), script, { mode: 0o755 });
+  vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
+  const lines = await unitService(UNIT).readLog(signal, 1_000);
+  expect([lines[0], lines.at(-1)]).toEqual(['601', '1000']);
+});

@@ -14,7 +14,7 @@ import type { EtcdService } from './types.ts';
 import { planUnitEdits } from './unit-edits.ts';
 
 const UNIT_DIRECTORY = '/etc/systemd/system';
-const LOG_LINES = '400';
+const LOG_LINES = 400;
 
 /** Returns the drop-in that keeps a unit from starting. Without it, a reboot would start etcd on old or unfinished data. */
 export function holdPathOf(name: string): string {
@@ -128,14 +128,19 @@ export function unitService(name: string, environmentFile?: string): EtcdService
       if (!isLooping && (shown['Job'] || (await isUnitStarted(unit, signal)))) return undefined;
       return `${exitTextOf(shown)}${isLooping ? ', and systemd keeps restarting it' : ''}`;
     },
-    async readLog(signal, sinceMs) {
-      const since = sinceMs === undefined ? [] : ['--since', `@${sinceMs / 1000}`];
-      const args = ['--unit', unit, '--lines', LOG_LINES, '--no-pager', '--all', '--output', 'cat', ...since];
-      const text = await runCommand('journalctl', args, signal).catch(() => '');
-      signal.throwIfAborted();
-      return text.split('\n');
-    },
+    readLog: (signal, sinceMs) => readJournal(unit, sinceMs, signal),
   };
+}
+
+/** Returns the last lines. With both `--since` and `--lines`, an older journalctl, such as that of RHEL 8, would return the first. */
+async function readJournal(unit: string, sinceMs: number | undefined, signal: AbortSignal): Promise<string[]> {
+  const read = (...range: string[]): Promise<string | undefined> =>
+    runCommand('journalctl', ['--unit', unit, '--no-pager', '--all', '--output', 'cat', ...range], signal).catch(() => undefined);
+  const recent = sinceMs === undefined ? undefined : await read('--since', `@${sinceMs / 1000}`);
+  // If that was too much to read, the last lines are all recent.
+  const text = recent ?? (await read('--lines', String(LOG_LINES))) ?? '';
+  signal.throwIfAborted();
+  return text.trimEnd().split('\n').slice(-LOG_LINES);
 }
 
 function isAwaitingRestart({ SubState = '' }: Record<string, string>): boolean {
