@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { asError } from '../errors.ts';
 import { isWithin } from '../local-data/mounts.ts';
 import { exists, readText } from './instances/files.ts';
+import { readKubeletSockets } from './start/kubelet.ts';
 
 export interface ImageFile {
   /** As a manifest names it. */
@@ -25,12 +26,14 @@ const CTR_TIMEOUT_MS = 60_000;
  * @throws Error with the reason why the file cannot be copied
  */
 export async function copyFromImage({ image, paths }: ImageFile, target: string, signal: AbortSignal, root = '/'): Promise<void> {
-  const name = qualifiedName(image);
+  const { socket, imageSocket } = await readKubeletSockets(root);
+  const name = await findStoredName(image, imageSocket, signal);
   const layers = await listStoredLayers(name, root);
   if (layers.length > 0) return copyFirst(layers, paths, target);
   // containerd keeps the names of its layers in a private database, so only it can assemble an image.
   const mountPoint = `${target}.image`;
-  const { address, snapshotter } = await readContainerdSettings(root);
+  const address = socket?.includes('containerd') === true ? socket : undefined;
+  const snapshotter = await readSnapshotter(root);
   const ctr = (args: readonly string[], cancel?: AbortSignal): Promise<void> =>
     runCtr([...(address === undefined ? [] : ['--address', address]), '--namespace', 'k8s.io', 'images', ...args], cancel);
   const flags = snapshotter === undefined ? [] : ['--snapshotter', snapshotter];
@@ -67,17 +70,17 @@ async function copyFirst(layers: readonly string[], paths: readonly string[], ta
   throw new Error(`it has no ${paths.join(' or ')}`);
 }
 
-/** kubeadm writes the kubelet's socket to one of three files, depending on its release. */
-async function readContainerdSettings(
-  root: string,
-): Promise<{ readonly address?: string | undefined; readonly snapshotter?: string | undefined }> {
-  const files = ['kubeadm-flags.env', 'instance-config.yaml', 'config.yaml'];
-  const kubelet = (await Promise.all(files.map((file) => readText(join(root, 'var/lib/kubelet', file))))).join('\n');
-  const containerd = (await readText(join(root, 'etc/containerd/config.toml'))) ?? '';
-  return {
-    address: /(?:container-runtime-endpoint=|containerRuntimeEndpoint: *["']?)unix:\/\/(\/[^\s"']*containerd[^\s"']*)/.exec(kubelet)?.[1],
-    snapshotter: /^\s*snapshotter\s*=\s*["'](\w[\w.-]*)["']/m.exec(containerd)?.[1],
-  };
+/** The kubelet's image service may store the image under another name. The runtime also knows each image by its ID. */
+async function findStoredName(image: string, imageSocket: string | undefined, signal: AbortSignal): Promise<string> {
+  if (imageSocket === undefined) return qualifiedName(image);
+  const { fetchImageStatus } = await import('./cri.ts');
+  const status = await fetchImageStatus(imageSocket, image, signal);
+  return status.kind === 'present' ? status.id : qualifiedName(image);
+}
+
+async function readSnapshotter(root: string): Promise<string | undefined> {
+  const settings = (await readText(join(root, 'etc/containerd/config.toml'))) ?? '';
+  return /^\s*snapshotter\s*=\s*["'](\w[\w.-]*)["']/m.exec(settings)?.[1];
 }
 
 async function runCtr(args: readonly string[], signal: AbortSignal | undefined): Promise<void> {
@@ -92,6 +95,7 @@ async function runCtr(args: readonly string[], signal: AbortSignal | undefined):
 }
 
 interface StoredImage {
+  readonly id?: string;
   readonly names?: readonly string[];
   readonly digest?: string;
   readonly layer?: string;
@@ -106,7 +110,7 @@ async function listStoredLayers(name: string, root: string): Promise<string[]> {
   const storage = join(root, /^\s*graphroot\s*=\s*["'](\/[^"']*)["']/m.exec(settings)?.[1] ?? '/var/lib/containers/storage');
   const digest = name.split('@')[1];
   const images = await readList<StoredImage>(join(storage, 'overlay-images/images.json'));
-  const image = images.find((each) => each.names?.includes(name) === true || (digest !== undefined && each.digest === digest));
+  const image = images.find((each) => [each.id, ...(each.names ?? [])].includes(name) || (digest !== undefined && each.digest === digest));
   if (image === undefined) return [];
   const layers = await readList<{ readonly id: string; readonly parent?: string }>(join(storage, 'overlay-layers/layers.json'));
   const ids = new Set<string>();

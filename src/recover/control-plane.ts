@@ -190,10 +190,11 @@ export class ControlPlanePlanner {
       throw refused('the manifest of etcd has no data directory on the host', 'follow `etcd-warden restore --latest --plan`');
     const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
     const texts = files.flatMap((each): [string, string][] => ('content' in each ? [[each.path, each.content.toString()]] : []));
-    await checkKubelet(Object.values(manifests), context, new Map(texts));
+    const unchecked = await checkKubelet(Object.values(manifests), context, new Map(texts));
+    const warnings = [...facts.warnings, ...unchecked];
     const isNewHost = (await locateManifest('etcd')) === undefined;
     return {
-      controlPlane: { ...facts, manifests, isNewHost, leftovers: isNewHost ? stopped : [] },
+      controlPlane: { ...facts, warnings, manifests, isNewHost, leftovers: isNewHost ? stopped : [] },
       files,
       member: {
         ...member,

@@ -1,7 +1,7 @@
 // @programs containerd etcd-3.6 ip
 /** A host in its own namespaces, whose only etcd binary is in an image of a real containerd. No kubelet is needed. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RestorePlan } from '../../src/restore/plan/types.ts';
@@ -11,6 +11,16 @@ import { COMPILE_CACHE, WARDEN } from '../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
 const IMAGE = 'registry.k8s.io/etcd:3.6.0-0';
+const SANDBOX = 'offline.invalid/pause:1';
+const CONTAINERD = `version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+[grpc]
+address = "/run/containerd/own.sock"
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "${SANDBOX}"
+[plugins."io.containerd.grpc.v1.cri".containerd]
+snapshotter = "native"
+`;
 
 const SCRIPT = `
   set -e; ip link set lo up
@@ -37,6 +47,13 @@ const SCRIPT = `
   run keys keys ./all.db
   (ls /var/tmp; grep /var/tmp/ /proc/self/mounts || true; ctr --address /run/containerd/own.sock --namespace k8s.io leases list -q) >left
 
+  echo 'imageServiceEndpoint: unix:///run/shim.sock' >/var/lib/kubelet/config.yaml
+  check() { rm -f /run/shim.sock; "$NODE" "$CHILD" /run/containerd/own.sock /run/shim.sock ${IMAGE} >$1.out; }
+  check no-sandbox
+  ctr --address /run/containerd/own.sock --namespace k8s.io images tag ${IMAGE} ${SANDBOX} >/dev/null
+  check renamed
+  rm /var/lib/kubelet/config.yaml
+
   kill $containerd; wait $containerd || true
   PATH=/nowhere run without export /var/lib/etcd some.db
   PATH=/nowhere run required export /var/lib/etcd none.db --etcd auto`;
@@ -47,8 +64,7 @@ const read = (name: string): string => readFileSync(join(directory, name), 'utf8
 beforeAll(() => {
   directory = temporaryDirectory('image-binary');
   const files = {
-    'etc/containerd/config.toml':
-      'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]\n[grpc]\naddress = "/run/containerd/own.sock"\n[plugins."io.containerd.grpc.v1.cri".containerd]\nsnapshotter = "native"\n',
+    'etc/containerd/config.toml': CONTAINERD,
     'etc/hosts': '127.0.0.1 localhost\n',
     // A plan has moved the manifest out to stop etcd.
     'etc/kubernetes/manifests.before-restore/etcd.yaml': podOf(['etcd', '--name=cp1', '--data-dir=/var/lib/etcd'], '/var/lib/etcd', {
@@ -68,6 +84,7 @@ beforeAll(() => {
     ETCDCTL: program('etcdctl', '3.6'),
     NODE: process.execPath,
     WARDEN,
+    CHILD: join(import.meta.dirname, 'image-service-child.ts'),
     NODE_COMPILE_CACHE: COMPILE_CACHE,
   };
   const namespaces = ['-rmnpf', '--kill-child', '--mount-proc'];
@@ -102,4 +119,12 @@ test('without access to the image, the export says what is missing and why, or f
     /THE LAST \d+ RAFT LOG ENTRIES ARE MISSING.*3\.6\.0-0: there is no ctr on the PATH/,
   );
   expect(read('required.code')).toBe('14\n');
+});
+
+test('an offline host without the sandbox image is refused', () => {
+  expect(read('no-sandbox.out')).toContain(`this host lacks the image ${SANDBOX}`);
+});
+
+test("an image that the kubelet's image service has renamed is found, and so is its etcd", () => {
+  expect(JSON.parse(read('renamed.out'))).toEqual({ checked: [], copied: statSync(program('etcd', '3.6')).size });
 });

@@ -32,3 +32,12 @@ test('a planned configuration counts instead of the present one', async () => {
   host.write({ ...SWAP, [CONFIG]: `${KIND}failSwapOn: false` });
   expect(await readKubeletFacts(signal, new Map([[`/${CONFIG}`, KIND]]), host.root)).toMatchObject({ refusesSwap: true });
 });
+
+test.each<[string, Record<string, string>]>([
+  ['a flag', { [UNIT]: unitOf('Environment="A= \\', ' --image-service-endpoint=unix:///nonexistent/shim.sock"') }],
+  ['its configuration', { [CONFIG]: 'imageServiceEndpoint: "unix:///nonexistent/shim.sock"' }],
+  ['a path without a scheme', { [UNIT]: unitOf('ExecStart=kubelet --image-service-endpoint /nonexistent/shim.sock') }],
+])("the kubelet's own image service is found in %s", async (_, files) => {
+  host.write(files);
+  expect(await readKubeletFacts(signal, undefined, host.root)).toMatchObject({ deadImageService: '/nonexistent/shim.sock' });
+});

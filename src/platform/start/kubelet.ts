@@ -25,16 +25,32 @@ export async function readKubeletFacts(
   root = '/',
 ): Promise<KubeletFacts> {
   const settings = await readSettings(planned, root);
-  const socket = /(?:container-runtime-endpoint|containerRuntimeEndpoint)\W+?unix:\/\/([^\s"']+)/.exec(settings)?.[1];
+  const { socket, imageSocket } = socketsIn(settings);
   const { stdout } = await runTool(['systemctl', 'is-enabled', 'kubelet'], signal);
   // The first line is a header.
   const hasSwap = ((await readText(join(root, 'proc/swaps'))) ?? '').trim().includes('\n');
   return {
     isDisabled: stdout.trim() === 'disabled',
     socket,
+    imageSocket,
     deadRuntime: socket !== undefined && (await isDead(socket)) ? socket : undefined,
+    deadImageService: imageSocket !== undefined && (await isDead(imageSocket)) ? imageSocket : undefined,
     refusesSwap: hasSwap && /\bKubeletConfiguration\b/.test(settings) && !/fail-?swap-?on\W+(?:false|f|0|no|off)\b/i.test(settings),
   };
+}
+
+type KubeletSockets = Pick<KubeletFacts, 'socket' | 'imageSocket'>;
+
+export async function readKubeletSockets(root: string): Promise<KubeletSockets> {
+  return socketsIn(await readSettings(new Map(), root));
+}
+
+function socketsIn(settings: string): KubeletSockets {
+  const socketOf = (names: string): string | undefined =>
+    new RegExp(`(?:${names})[\\s"'=:\\\\]+(?:unix://)?(/[^\\s"'\\\\]+)`).exec(settings)?.[1];
+  const socket = socketOf('container-runtime-endpoint|containerRuntimeEndpoint');
+  const imageSocket = socketOf('image-service-endpoint|imageServiceEndpoint');
+  return { socket, imageSocket: imageSocket === socket ? undefined : imageSocket };
 }
 
 /** Returns the text of the kubelet's unit, of the files that it names, and of those that kubeadm writes. */

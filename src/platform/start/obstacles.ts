@@ -88,11 +88,13 @@ function unitObstacles({ service, directories }: StartFacts): Found[] {
 }
 
 export function kubeletObstacles({ kubelet }: Pick<StartFacts, 'kubelet'>): Found[] {
-  const { isDisabled = false, deadRuntime, refusesSwap = false } = kubelet ?? {};
+  const { isDisabled = false, deadRuntime, deadImageService, refusesSwap = false } = kubelet ?? {};
   return [
     refusesSwap &&
       obstacle('swap-on', 'swap is on, so the kubelet would not start', `${run('swapoff', '-a')}, and remove the swap from /etc/fstab`),
     deadRuntime !== undefined && obstacle('runtime-down', `the container runtime does not listen at ${deadRuntime}`, 'start it'),
+    deadImageService !== undefined &&
+      obstacle('runtime-down', `the kubelet's image service does not listen at ${deadImageService}`, 'start it'),
     isDisabled && obstacle('unit-disabled', 'the kubelet does not start after a reboot', run('systemctl', 'enable', 'kubelet'), 'boot'),
   ];
 }

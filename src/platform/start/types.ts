@@ -57,6 +57,10 @@ export interface KubeletFacts {
   readonly socket?: string | undefined;
   /** That socket, if nothing listens there. */
   readonly deadRuntime: string | undefined;
+  /** The socket of a separate image service. That of sealos renames images. */
+  readonly imageSocket?: string | undefined;
+  /** That socket, if nothing listens there. */
+  readonly deadImageService?: string | undefined;
   /** Swap is on, and `failSwapOn` is not turned off. */
   readonly refusesSwap?: boolean;
 }
