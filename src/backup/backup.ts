@@ -369,17 +369,11 @@ class BackupRun {
       warn: (code, message) => this.#warn(code, message),
     };
     let files: BackupFiles | undefined;
-    let controlPlane: ControlPlaneFiles | undefined;
     let streamed: StreamedSnapshot | undefined;
     try {
       if (cluster.backup.files.length > 0) {
-        const [{ BackupFiles: Files }, { ControlPlaneFiles: Found }] = await Promise.all([
-          import('./files/files.ts'),
-          import('./kubernetes/control-plane.ts'),
-        ]);
-        const found = (controlPlane = new Found());
-        const onFile = (path: string, content: Buffer): void => found.add(path, content);
-        files = new Files(cluster, id, context, (code, message) => this.#warn(code, message), onFile);
+        const { BackupFiles: Files } = await import('./files/files.ts');
+        files = new Files(cluster, id, context, (code, message) => this.#warn(code, message), [...access.endpoints, ...addresses]);
       }
       streamed = await this.#receive(candidates, { target, view, assignment, recorded, check, sides, proof, context });
       await shared;
@@ -389,7 +383,7 @@ class BackupRun {
       // The members compute their hashes in the meantime.
       const kubernetes = await this.#findKubernetesRequirements(
         attempt,
-        controlPlane,
+        files?.controlPlane,
         [...access.endpoints, ...addresses],
         directory,
         context,
@@ -482,7 +476,8 @@ class BackupRun {
     const isKubernetes = !('failure' in scanResult) && (scanResult.kubernetes || scanResult.encryptedAtRest);
     if (!isKubernetes && files === undefined) return undefined;
     const { findFilesGap } = await import('./files/completeness.ts');
-    const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isKubernetes && cluster.kubernetes.checkFiles, context.signal);
+    const isRequired = isKubernetes && cluster.kubernetes.checkFiles;
+    const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isRequired, context.signal, files?.flagFiles);
     if (gap !== undefined) this.#warn(gap.code, gap.message);
     if (!isKubernetes) return undefined;
     const { findRequirements } = await import('./kubernetes/requirements.ts');

@@ -3,7 +3,9 @@ import { FILE_SETS } from '../config/formats/file-sets.ts';
 import { etcdctlGiven, mergeGiven, type Environment, type Flags } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import { usageError, WardenError } from '../errors.ts';
+import { readUnitBinary, type UnitBinary } from '../platform/instances/binary.ts';
 import { findLocalConnection } from '../platform/instances/connection.ts';
+import { listFlagFiles } from '../platform/instances/flag-files.ts';
 import { listInstances } from '../platform/instances/list.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 
@@ -11,6 +13,7 @@ export interface ChosenEtcd {
   /** Undefined if the endpoints are not those of an etcd on this host. */
   readonly name: string | undefined;
   readonly dataDir: string | undefined;
+  readonly binary: UnitBinary | undefined;
   /** The preset of `backup.files` for its control plane. */
   readonly filesPreset: string | undefined;
   /** The connection flags that the operator has not given. */
@@ -24,7 +27,7 @@ export interface InitRequest {
   readonly ask: ((question: string, suggestion: string) => Promise<string>) | undefined;
 }
 
-const NOT_LOCAL: ChosenEtcd = { name: undefined, dataDir: undefined, filesPreset: undefined, flags: {} };
+const NOT_LOCAL: ChosenEtcd = { name: undefined, dataDir: undefined, binary: undefined, filesPreset: undefined, flags: {} };
 
 /** @throws WardenError `usage` if several run and nothing chooses; `unreachable` if all are stopped */
 export async function chooseEtcd({ flags, env, ask }: InitRequest, signal: AbortSignal): Promise<ChosenEtcd> {
@@ -58,22 +61,30 @@ export async function chooseEtcd({ flags, env, ask }: InitRequest, signal: Abort
     candidates = [chosen];
   }
   const [found, ...others] = candidates;
-  if (found === undefined || others.length > 0) return NOT_LOCAL;
+  if (found === undefined || others.length > 0) return { ...NOT_LOCAL, filesPreset: await findFilesPreset(endpoints, signal) };
   const { instance, connection, obstacle } = found;
   const hasTls = [...given.keys()].some((option) => option.startsWith('tls.'));
   if (connection === undefined && endpoints.length === 0)
     throw usageError(`cannot connect to the etcd on this host: ${obstacle}`, 'add --endpoints, and for TLS --cacert, --cert and --key');
   // The certificates of an instance go only to its own cluster.
   const usesOwnTls = !hasTls && endpoints.every((endpoint) => serves(found, endpoint));
+  const urls = [...endpoints, ...instance.effective.clientUrls, ...(connection?.endpoints ?? [])];
   return {
     name: instance.label,
     dataDir: instance.effective.dataDir,
-    filesPreset: Object.hasOwn(FILE_SETS, instance.platform) ? instance.platform : undefined,
+    binary: await readUnitBinary(instance),
+    filesPreset: Object.hasOwn(FILE_SETS, instance.platform) ? instance.platform : await findFilesPreset(urls, signal),
     flags: {
       ...(endpoints.length === 0 ? { endpoints: connection?.endpoints } : {}),
       ...(usesOwnTls ? { cacert: connection?.caFile, cert: connection?.certFile, key: connection?.keyFile } : {}),
     },
   };
+}
+
+/** The preset `kubeadm` follows the flags of the API server, so it also fits the control planes of other installers. */
+async function findFilesPreset(urls: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+  const files = await listFlagFiles(urls, signal);
+  return files.some(({ component }) => component === 'kube-apiserver') ? 'kubeadm' : undefined;
 }
 
 function urlOf({ effective }: EtcdInstance): string {

@@ -16,6 +16,7 @@ import { command } from '../util/quote.ts';
 import { formatBytes } from '../util/units.ts';
 import { resolveLinks } from './directories.ts';
 import { readDraft, type Draft } from './draft.ts';
+import { addDrillBinary } from './drill-binary.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
 import { exists, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
@@ -66,6 +67,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   addOtherMembers(draft, preliminary, view);
   await checkExistingStores(draft.cluster, identity, { ...context, config: preliminary });
   const warnings = [...first.warnings, ...access.warnings, ...(await addDiskSettings(draft, preliminary, view, etcd, identity))];
+  warnings.push(...(await addDrillBinary(draft, etcd.binary)));
   if (identity === undefined)
     warnings.push(
       `the backups are not encrypted${etcd.filesPreset === undefined ? '' : ', and lack the files of the control plane'}: --encrypt changes that`,

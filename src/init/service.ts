@@ -1,7 +1,7 @@
 /** Plans the files and directories of the systemd service. */
 import { readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { pathsOfFiles } from '../config/formats/file-sets.ts';
+import { selectFiles } from '../backup/files/selection.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import { WardenError } from '../errors.ts';
@@ -33,7 +33,7 @@ export interface ServicePlan {
 /** @throws WardenError `refused` if the service could not use a directory */
 export async function planService(draft: Draft, loaded: LoadedConfig, access: StoreAccess, signal: AbortSignal): Promise<ServicePlan> {
   const { config, entries } = loaded;
-  const { backup, drill, changes } = config.clusters[draft.cluster]!;
+  const { backup, drill, changes, endpoints } = config.clusters[draft.cluster]!;
   const stores = Object.values(config.stores).flatMap((store) => (store.type === 'local' ? [store.path] : []));
   const chosen = {
     stateDir: config.stateDir,
@@ -70,7 +70,8 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
   if (!hasCredentials && credentials.size > 0)
     warnings.push(`systemd before ${FIRST_WITH_CREDENTIALS} has no credentials, so the service gets permission to read every file`);
   const readsAllFiles = backup.files.length > 0 || (!hasCredentials && credentials.size > 0);
-  const reads = [draft.path, ...access.reads, ...pathsOfFiles(backup.files), ...(drill.etcd === undefined ? [] : [drill.etcd])];
+  const hostFiles = backup.files.length === 0 ? [] : (await selectFiles(backup.files, endpoints, signal)).paths;
+  const reads = [draft.path, ...access.reads, ...hostFiles, ...(drill.etcd === undefined ? [] : [drill.etcd])];
   const paths = await Promise.all([
     ...directories.map((path) => readUsedPath(path, true)),
     ...reads.map((path) => readUsedPath(path, false)),

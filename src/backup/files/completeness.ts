@@ -1,22 +1,39 @@
 /** Determines whether the stored files are enough to build a new control plane. The reader reports files that it could not read. */
 import { lstat } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { FilesGap } from '../../format/files-gap.ts';
+import type { FlagFile } from '../../platform/instances/flag-files.ts';
 import { READ_LIMITS } from './read.ts';
 
 /** The names in kubeadm and k0s, in MicroK8s, and in clusters that were set up with cfssl. */
 const SERVICE_ACCOUNT_KEY = /^(?:sa|service-?account)(?:\.key|-key\.pem)$/;
 const CA_CERTIFICATE = /^ca\.(?:crt|pem)$/;
+const ETCD_CA = /\/etcd\/(?:(?:ssl|pki|tls|certs)\/)?[^/]+$/;
 /** RKE2 and k3s keep their CAs and keys in etcd, encrypted with this token. */
 const SERVER_TOKEN = /\/server\/token$/;
 
+/** Returns where kubeadm and cfssl keep the key of a CA. No flag of etcd or the API server names it. */
+export function caKeyPathOf(certificate: string): string {
+  return certificate.endsWith('.pem') ? certificate.replace(/\.pem$/, '-key.pem') : certificate.replace(/(?:\.crt)?$/, '.key');
+}
+
+function pathsOfFlag(flagFiles: readonly FlagFile[], wanted: string): string[] {
+  return flagFiles.filter(({ flag }) => flag === wanted).map(({ path }) => path);
+}
+
 /** Returns where the keys of the stored cluster CAs would be. An external CA has no key there. */
-function caKeyPaths(stored: readonly string[]): string[] {
-  return stored
-    .filter((path) => CA_CERTIFICATE.test(basename(path)) && basename(dirname(path)) !== 'etcd')
-    .map((path) => join(dirname(path), path.endsWith('.pem') ? 'ca-key.pem' : 'ca.key'));
+function caKeyPaths(stored: readonly string[], flagFiles: readonly FlagFile[]): string[] {
+  const usual = stored.filter((path) => CA_CERTIFICATE.test(basename(path)) && !ETCD_CA.test(path));
+  const byFlag = pathsOfFlag(flagFiles, 'client-ca-file').filter((path) => stored.includes(path));
+  return [...usual, ...byFlag].map(caKeyPathOf);
+}
+
+/** The key can have any name. kubeasz signs tokens with the key of its CA. */
+function hasServiceAccountKey(stored: readonly string[], flagFiles: readonly FlagFile[]): boolean {
+  const byFlag = pathsOfFlag(flagFiles, 'service-account-signing-key-file');
+  return stored.some((path) => byFlag.includes(path) || SERVICE_ACCOUNT_KEY.test(basename(path)));
 }
 
 /** Only a key that certainly does not exist means an external CA. A hung file system must not block the backup. */
@@ -37,16 +54,18 @@ export async function findFilesGap(
   stored: readonly string[],
   isRequired: boolean,
   signal: AbortSignal,
+  flagFiles: readonly FlagFile[] = [],
 ): Promise<FilesGap | undefined> {
   const preset = configured.find((each) => Object.hasOwn(FILE_SETS, each));
   if (preset === undefined && !isRequired) return undefined;
   if (stored.some((path) => SERVER_TOKEN.test(path))) return undefined;
-  const caKeys = caKeyPaths(stored);
+  const caKeys = caKeyPaths(stored, flagFiles);
+  const [accountKey = 'sa.key'] = pathsOfFlag(flagFiles, 'service-account-signing-key-file');
   const omitted = stored.some((path) => caKeys.includes(path)) ? undefined : caKeys[0];
   const missing = [
     ...(caKeys.length === 0 ? ['the cluster CA (ca.crt, ca.key)'] : []),
     ...(omitted !== undefined && (await mayExist(omitted, signal)) ? [`the CA key (${omitted})`] : []),
-    ...(stored.some((path) => SERVICE_ACCOUNT_KEY.test(basename(path))) ? [] : ['the service account key (sa.key)']),
+    ...(hasServiceAccountKey(stored, flagFiles) ? [] : [`the service account key (${accountKey})`]),
   ];
   if (missing.length === 0) return undefined;
   if (preset !== undefined) {

@@ -1,5 +1,4 @@
 /** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
-import { pathsOfFiles } from '../../config/formats/file-sets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -7,8 +6,9 @@ import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import type { FileObserver } from './read.ts';
+import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
+import { selectFiles } from './selection.ts';
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -24,6 +24,8 @@ const MAX_LOGGED_FILES = 100;
 const UPLOAD_TIMEOUT_MS = 60_000;
 
 export class BackupFiles {
+  /** Complete once {@link waitForArchive} has resolved. */
+  readonly controlPlane = new ControlPlaneFiles();
   readonly #cluster: ClusterConfig;
   readonly #id: string;
   readonly #context: JobContext;
@@ -35,22 +37,36 @@ export class BackupFiles {
   #missing = 0;
   #storedCount = 0;
 
-  /** Starts reading the files while the member sends its snapshot. */
+  /**
+   * Starts reading the files while the member sends its snapshot.
+   * @param urls the client URLs of the cluster
+   */
   constructor(
     cluster: ClusterConfig,
     id: string,
     context: JobContext,
     warn: (code: string, message: string) => void,
-    onFile: FileObserver,
+    urls: readonly string[],
   ) {
     this.#cluster = cluster;
     this.#id = id;
     this.#context = context;
     this.#warn = warn;
     const signal = AbortSignal.any([context.signal, this.#stop.signal]);
-    this.#archiving = archiveFiles(pathsOfFiles(cluster.backup.files), cluster.encryption.recipients, signal, undefined, onFile).catch(
-      asError,
-    );
+    this.#archiving = this.#archive(urls, signal).catch(asError);
+  }
+
+  async #archive(urls: readonly string[], signal: AbortSignal): Promise<ArchivedFiles> {
+    const { backup, encryption } = this.#cluster;
+    const { paths, unlisted, flagFiles, failure } = await selectFiles(backup.files, urls, signal);
+    if (failure !== undefined && backup.files.includes('kubeadm'))
+      this.#warn('file-unread', `the files that the flags of etcd and the API server name may not be stored: ${failure}`);
+    this.controlPlane.flagFiles = flagFiles;
+    const onFile = (path: string, content: Buffer): void => this.controlPlane.add(path, content);
+    const { object, problems } = await archiveFiles(paths, encryption.recipients, signal, undefined, onFile);
+    if (object === undefined) return { object, problems };
+    const listed = object.files.paths.filter((path) => !unlisted.includes(path));
+    return { object: { ...object, files: { ...object.files, paths: listed.length > 0 ? listed : object.files.paths } }, problems };
   }
 
   /**

@@ -6,6 +6,7 @@ import { basename } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { pathsInManifests } from '../../platform/encryption-config.ts';
+import type { FlagFile } from '../../platform/instances/flag-files.ts';
 
 interface ControlPlaneFile {
   readonly path: string;
@@ -25,6 +26,8 @@ const ENCRYPTION_CONFIG_FLAG = /^[^#\n]*?encryption-provider-config(?:[=:] *| +)
 const RANCHER_CONFIG_PATH = /\/server\/cred\/encryption-config\.json$/;
 
 export class ControlPlaneFiles {
+  /** Set this before files are added. */
+  flagFiles: readonly FlagFile[] = [];
   readonly caCertificates: ControlPlaneFile[] = [];
   readonly accountKeys: ControlPlaneFile[] = [];
   /** Includes outdated copies, which are often next to the file in use. */
@@ -38,12 +41,18 @@ export class ControlPlaneFiles {
     if (content.length > MAX_FILE_BYTES) return;
     const text = toUtf8(content).toString();
     const file = { path, text };
-    if (CA_PATH.test(path)) this.caCertificates.push(file);
+    if (CA_PATH.test(path) && !this.#isOtherCa(path)) this.caCertificates.push(file);
     else if (SERVICE_ACCOUNT_KEY_PATH.test(path)) this.accountKeys.push(file);
     else if (mayBeConfiguration(text)) this.configurations.push(file);
     else if (POD_MANIFEST_PATH.test(path) && text.includes('kube-apiserver')) this.#manifests.push(file);
     const named = RANCHER_CONFIG_PATH.test(path) ? path : ENCRYPTION_CONFIG_FLAG.exec(text)?.[1];
     if (named !== undefined) this.#referencedPaths.add(named);
+  }
+
+  /** The CA of an external etcd can be in a directory `pki` too. */
+  #isOtherCa(path: string): boolean {
+    const flags = this.flagFiles.filter((file) => file.path === path).map(({ flag }) => flag);
+    return flags.length > 0 && !flags.includes('client-ca-file');
   }
 
   get paths(): readonly string[] {

@@ -4,8 +4,8 @@
  */
 
 /**
- * Presets for `backup.files`. kubeadm keeps everything in one fixed directory. RKE2 and k3s also have a data directory,
- * of which only the parts without etcd data, images and snapshots are included.
+ * Presets for `backup.files`. A backup adds to `kubeadm` what the host's flags name (backup/files/selection.ts). RKE2
+ * and k3s also have a data directory, of which only the parts without etcd data, images and snapshots are included.
  */
 export const FILE_SETS: Readonly<Record<string, readonly string[]>> = {
   kubeadm: ['/etc/kubernetes'],

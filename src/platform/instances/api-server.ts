@@ -61,13 +61,28 @@ export async function listControlPlaneUnits(
   root = '/',
 ): Promise<string[]> {
   const [servers, controllers]: [string[], string[]] = [[], []];
-  for (const unit of (await listCandidateUnits(root, 'kube')).filter((name) => !name.endsWith('@.service'))) {
+  for (const unit of await listKubernetesUnits(root)) {
     const argv = await readComponentCommand(unit, signal, root);
     const used = etcdServersOf({ settings: givenSettings(argv, []) });
     if (await reachesCluster(used, { instances, own: [own], urls }, root)) servers.push(unit);
     else if (argv.length > 0 && basename(argv[0]!) !== 'kube-apiserver') controllers.push(unit);
   }
   return servers.length === 0 ? [] : [...servers, ...controllers];
+}
+
+/** Returns the API servers of this host that use this cluster, in static pods and in units of any name. */
+export async function listApiServers(cluster: LocalCluster, signal: AbortSignal, root = '/'): Promise<ApiServer[]> {
+  const servers = await readApiServerPods(root);
+  for (const unit of await listKubernetesUnits(root)) {
+    const argv = await readComponentCommand(unit, signal, root);
+    servers.push({ settings: givenSettings(argv, []), view: viewThrough([WHOLE_HOST], undefined, root) });
+  }
+  const usesCluster = await Promise.all(servers.map((server) => reachesCluster(etcdServersOf(server), cluster, root)));
+  return servers.filter((_, index) => usesCluster[index]);
+}
+
+async function listKubernetesUnits(root: string): Promise<string[]> {
+  return (await listCandidateUnits(root, 'kube')).filter((name) => !name.endsWith('@.service'));
 }
 
 export type TlsFile = readonly [flag: string, path: string];
@@ -102,11 +117,16 @@ export async function readApiServerCertificates(
   return files;
 }
 
-async function reachesCluster(
-  servers: readonly string[],
-  { instances, own, urls }: Readonly<Record<'instances' | 'own', readonly EtcdInstance[]>> & { readonly urls: readonly string[] },
-  root: string,
-): Promise<boolean> {
+interface LocalCluster {
+  /** All instances of this host. */
+  readonly instances: readonly EtcdInstance[];
+  /** Those that belong to the cluster. */
+  readonly own: readonly EtcdInstance[];
+  /** The client URLs of the cluster. */
+  readonly urls: readonly string[];
+}
+
+async function reachesCluster(servers: readonly string[], { instances, own, urls }: LocalCluster, root: string): Promise<boolean> {
   if (servers.length === 0) return false;
   const hostOf = (url: string): string => (URL.canParse(url) && new URL(url).host) || url;
   const isLoopback = (url: string): boolean => /^(?:localhost|127\.|\[::1\])/.test(hostOf(url));

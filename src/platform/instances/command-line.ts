@@ -1,7 +1,7 @@
 /** Finds etcd in the command line of a unit or container, behind shells, wrappers such as `nice`, and `docker run`. */
 import { basename, isAbsolute, join, resolve } from 'node:path';
-import { etcdArgsInScript } from '../statefulset/script.ts';
-import { unknown } from '../statefulset/unknown-values.ts';
+import { argumentsIn, etcdCommandInScript } from '../statefulset/script.ts';
+import { unknown, unknownIn } from '../statefulset/unknown-values.ts';
 import { readText, viewThrough, type Volume } from './files.ts';
 import type { EtcdCommand } from './types.ts';
 
@@ -64,10 +64,33 @@ function inShell(args: readonly string[], context: Omit<EtcdCommand, 'args'>): E
   // The shell expands a variable that is not set to nothing.
   if (gap === undefined) for (const [, name = ''] of script.matchAll(/\$\{?(ETCD\w*)/g)) if (!variables.has(name)) variables.set(name, '');
   if (runs('\\.|source')) variables.clear();
-  const found = etcdArgsInScript(script, variables);
+  const words = etcdCommandInScript(script, variables) ?? [];
+  const found = argumentsIn(words);
   if (found === undefined || !isServer(found)) return undefined;
   const environment = gap === context.gap ? context.environment : new Map<string, string>();
-  return { ...context, args: found, environment, gap, view: runs('cd') ? { ...context.view, cwd: undefined } : context.view };
+  const view = runs('cd') ? { ...context.view, cwd: undefined } : context.view;
+  const mayChangePath = /\bPATH=/.test(script) || runs('\\.|source');
+  const binary = binaryIn(words.slice(0, words.length - found.length), mayChangePath);
+  return { ...context, args: withoutRedirections(found), binary, environment, gap, view };
+}
+
+/** Drops `2>log` and `>> log`, which would pass for the value of a Boolean flag. */
+function withoutRedirections(words: readonly string[]): string[] {
+  return words.filter((word, index) => !/^\d*[<>]/.test(word) && !/^\d*[<>]+$/.test(words[index - 1] ?? ''));
+}
+
+/**
+ * @param words a shell command up to its etcd
+ * @returns undefined unless it is certain which file runs. Behind `docker run` or `chroot`, the path is not one of this host
+ */
+function binaryIn(words: readonly string[], mayChangePath: boolean): string | undefined {
+  const command = words.filter((word) => word !== 'exec' && !/^\w+=/.test(word));
+  const binary = command.at(-1);
+  if (binary === undefined || unknownIn(binary) !== undefined) return undefined;
+  const [launcher, ...others] = command.slice(0, -1).map((word) => basename(word));
+  if (launcher !== undefined && !WRAPPERS.has(launcher)) return undefined;
+  if (others.some((word) => CONTAINER_RUNTIMES.has(word))) return undefined;
+  return isAbsolute(binary) || !mayChangePath ? binary : undefined;
 }
 
 /** The flags of `docker run` and `podman run` that take no value. */

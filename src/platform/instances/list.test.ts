@@ -230,3 +230,23 @@ describe('a running etcd', () => {
     expect(await directories()).toEqual(['/srv/etcd']);
   });
 });
+
+test.each([
+  ['/bin/bash -c "GOMAXPROCS=$(nproc) /opt/etcd"', '/opt/etcd'],
+  ['/bin/sh -ec "ulimit -n 65536; exec nice -n -5 /opt/etcd --name=m1"', '/opt/etcd'],
+  ['/bin/sh -c "exec etcd"', '/usr/local/bin/etcd'],
+  ['/usr/bin/env PATH=/opt etcd', '/opt/etcd'],
+  ['etcd', '/usr/local/bin/etcd'],
+  ['/bin/sh -c "PATH=/opt etcd"', undefined],
+  ['/bin/sh -c "docker run image /opt/etcd"', undefined],
+  ['/bin/sh -c "$(cat /etc/bin)/etcd"', undefined],
+  ['/bin/sh -c /script/etcd', undefined],
+])('the binary of `%s` is %s', async (command, binary) => {
+  host.write({ ...unit(`ExecStart=${command}`), 'opt/etcd': '', 'usr/local/bin/etcd': '', 'script/etcd': '#!/bin/sh' });
+  expect((await list()).map(({ next }) => next?.binary)).toEqual([binary]);
+});
+
+test("a shell's redirection is not the value of a flag", async () => {
+  host.write(unit('ExecStart=/bin/sh -c "/opt/etcd --client-cert-auth >> /var/log/etcd.log 2>&1"'));
+  expect((await list())[0]?.next?.settings).toEqual([{ name: 'client-cert-auth', value: 'true', source: 'flag' }]);
+});

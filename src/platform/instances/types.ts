@@ -64,7 +64,7 @@ export interface Launch extends UsedSettings {
   readonly certificates: readonly Certificates[];
   /** The files that etcd loads for TLS, by flag, as paths of the host. */
   readonly tlsFiles?: Readonly<Record<string, string>>;
-  /** The binary as the command names it. Undefined behind a shell, and for a running process. */
+  /** The binary that the command starts. Undefined if that is uncertain, and for a running process. */
   readonly binary?: string | undefined;
   /** The container image that holds the binary. */
   readonly image?: string | undefined;

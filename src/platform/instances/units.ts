@@ -1,9 +1,9 @@
 /** Finds the systemd units that start etcd, and the settings of their next start. */
 import { glob } from 'node:fs/promises';
-import { basename, join, relative } from 'node:path';
-import { readFileHead } from '../../local-data/files.ts';
+import { basename, isAbsolute, join, relative } from 'node:path';
 import { configFileOf, type SettingsFile } from '../settings.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
+import { isScript, locateBinary } from './binary.ts';
 import { assignmentOf, findEtcdCommand, isEtcdBinary } from './command-line.ts';
 import { isMissing, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
 import { readLaunch } from './launch.ts';
@@ -96,15 +96,16 @@ async function readService(service: Service, { isEtcd, replaced }: UnitOptions, 
   const directory = wordsOf('WorkingDirectory').at(-1)?.replace(/^[-!]/, '') ?? '/';
   const view = viewThrough(volumesOf(service), directory.startsWith('/') ? directory : undefined, root);
   const [binary = ''] = argv;
-  const isScript = isEtcdBinary(binary) && (await readFileHead(join(root, binary), 2).catch(() => '')).toString() === '#!';
+  const runsScript = isEtcdBinary(binary) && (await isScript(join(root, binary)));
   const script = `${binary} is a script, which can change the settings`;
   const command: EtcdCommand | undefined =
-    (await findEtcdCommand(argv, { environment, view, gap, opaque: isScript ? script : undefined }, root)) ??
+    (await findEtcdCommand(argv, { environment, view, gap, opaque: runsScript ? script : undefined }, root)) ??
     (isEtcd === true && !isEtcdBinary(binary) && wordsOf('Type').at(-1) !== 'oneshot'
       ? { args: [], environment, view, opaque: `its command, ${basename(binary)}, does not show the settings of etcd` }
       : undefined);
   if (command === undefined) return undefined;
-  const launch = await readLaunch(command);
+  const isLocated = command.image !== undefined || (command.binary === binary && isAbsolute(binary));
+  const launch = await readLaunch(isLocated ? command : { ...command, binary: await locateBinary(command, root) });
   const configFile = configFileOf(launch.settings);
   const config = configFile && command.view.toHost(join(configFile.startsWith('/') ? '/' : directory, configFile));
   return {

@@ -1,7 +1,10 @@
 /** Gathers what etcd needs for its next start on this host. Changes nothing. */
 import { isAbsolute } from 'node:path';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { isScript } from '../instances/binary.ts';
+import { isMissing } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
+import { unknownIn } from '../statefulset/unknown-values.ts';
 import { readListenerFacts } from './listeners.ts';
 import { readDirectoryFacts } from './storage.ts';
 import { readTlsFileFacts } from './tls-files.ts';
@@ -44,11 +47,14 @@ export async function readEtcdVersion({ unit, next }: StartSubject, signal: Abor
 
 /**
  * Runs the binary of a unit with its flags and `--version`. etcd parses all flags before it prints its version and exits.
- * @returns undefined if the binary is unknown, or is in a container
+ * @returns undefined if the binary is unknown, is a script, or is in a container
  */
 async function probeBinary(launch: Launch, account: Account | undefined, signal: AbortSignal): Promise<BinaryFacts | undefined> {
-  const { binary: path, image, complete, settings } = launch;
-  if (path === undefined || !isAbsolute(path) || image !== undefined || !complete) return undefined;
+  const { binary: path, image } = launch;
+  // A shell computes some values only at the start.
+  const settings = launch.settings.filter(({ value }) => unknownIn(value) === undefined);
+  if (path === undefined || !isAbsolute(path) || image !== undefined || (await isScript(path))) return undefined;
+  if (await isMissing(path)) return { path, version: undefined, error: 'ENOENT', unknownFlag: undefined };
   const flags = settings.flatMap(({ name, value, source }) => (source === 'flag' ? `--${name}=${value}` : []));
   const { code, stdout, stderr } = await runTool([path, '--version', ...flags], signal, account);
   const isUnusable = await isDenied(account, '-x', path, signal);

@@ -33,6 +33,12 @@ const CLOSING = new Set(['done', 'fi']);
  * @returns undefined if the script does not start etcd
  */
 export function etcdArgsInScript(script: string, given: Variables): readonly string[] | undefined {
+  const words = etcdCommandInScript(script, given);
+  return words && argumentsIn(words);
+}
+
+/** Returns all words of the last command that starts etcd, with its assignments and wrappers. */
+export function etcdCommandInScript(script: string, given: Variables): readonly string[] | undefined {
   const variables = new Map(given);
   let found: readonly string[] | undefined;
   let depth = 0;
@@ -52,7 +58,7 @@ export function etcdArgsInScript(script: string, given: Variables): readonly str
         const [, name = '', value = ''] = match;
         variables.set(name, depth > 0 ? unknown(`the variable ${name}, which the script sets in a loop or condition`) : value);
       }
-    if (!NON_LAUNCHING_COMMANDS.has(words[0]!)) found = argumentsIn(words) ?? found;
+    if (!NON_LAUNCHING_COMMANDS.has(words[0]!) && argumentsIn(words) !== undefined) found = words;
   }
   return found;
 }

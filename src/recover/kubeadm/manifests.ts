@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import { isPair, isScalar, isSeq, parseDocument, visit } from 'yaml';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isInputFlag } from '../../platform/instances/flag-files.ts';
 import { commandOf, parsePod, viewOfContainer } from '../../platform/instances/pods.ts';
 import { givenSettings } from '../../platform/settings.ts';
 
@@ -21,8 +22,6 @@ export interface PodFacts {
 /** Other flags keep an old address. Tokens are only valid with their old `--service-account-issuer`, for example. */
 const ADDRESS_FLAG = /^--(?:(?:advertise|bind)-address|etcd-servers|listen-[a-z-]+-urls|[a-z-]*advertise-[a-z]+-urls|initial-cluster)=/;
 const ADDRESS_FIELD = /^(?:host|kubeadm\.kubernetes\.io\/.*)$/;
-const INPUT_FLAG = /(?:file|config|-key|-certificate)$/;
-const OUTPUT_FLAG = /^log-/;
 
 export async function describePod(manifest: string): Promise<PodFacts> {
   const { containers, volumes } = await parsePod(manifest);
@@ -30,7 +29,7 @@ export async function describePod(manifest: string): Promise<PodFacts> {
   const flags = new Map(givenSettings(commandOf(container).argv, []).map(({ name, value }) => [name, value]));
   const view = viewOfContainer(container, volumes, '/');
   const inputs = [...flags].flatMap(([name, value]): [string, string][] => {
-    const path = INPUT_FLAG.test(name) && !OUTPUT_FLAG.test(name) && value.startsWith('/') ? view.toHost(value) : undefined;
+    const path = isInputFlag(name) && value.startsWith('/') ? view.toHost(value) : undefined;
     return path === undefined ? [] : [[name, path]];
   });
   return {

@@ -33,10 +33,8 @@ import { randomRecoveryPoint } from '../changes/random-recovery-point.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { refused, usageError } from '../errors.ts';
-import { findEtcd, type EtcdBinary } from '../etcd-binaries.ts';
 import { sourceOfBackup } from '../snapshot-source.ts';
-import type { EtcdMinor } from '../types.ts';
-import { chooseMinor } from '../versions.ts';
+import { chooseServer } from './choose-server.ts';
 import { sweepDrills } from './scratch-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 
@@ -210,41 +208,6 @@ function inputFromPointInTime(pointInTime: RecoveryPoint, inputs: RecoveryPointI
     close: () => Promise.resolve(),
   });
   return { source, open };
-}
-
-interface ScratchServer {
-  readonly etcd: EtcdBinary | undefined;
-  readonly minor: EtcdMinor;
-  /** Set when there is no etcd to start. */
-  readonly why: string | undefined;
-}
-
-/**
- * @param version the etcd version of the backup, or empty if unknown
- * @param configured the etcd binary that the user specified
- * @throws WardenError `refused` if the specified etcd cannot start on the backup; `usage`, `refused` if no release can
- */
-async function chooseServer(version: string, configured: string | undefined, signal: AbortSignal): Promise<ScratchServer> {
-  const backup = version === '' ? undefined : version;
-  const found = await findEtcd(configured, signal);
-  let why: string;
-  if (typeof found === 'string') why = found;
-  else {
-    try {
-      const { minor } = chooseMinor({ requested: found.minor, backup, head: undefined, installed: undefined });
-      return { etcd: found, minor, why: undefined };
-    } catch (error) {
-      if (!(error instanceof WardenError)) throw error;
-      why = error.message;
-    }
-  }
-  // A user who specifies an etcd binary expects it to start. Checking only the files would hide the problem.
-  if (configured !== undefined)
-    throw refused(
-      `cannot start etcd for this drill: ${why}`,
-      'specify a different binary with drill.etcd (--etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
-    );
-  return { etcd: undefined, minor: chooseMinor({ requested: undefined, backup, head: undefined, installed: undefined }).minor, why };
 }
 
 /** A drill's writes can delay the fsync of another etcd on the same disk, and so cause leader elections. */

@@ -1,9 +1,10 @@
 /** Finds an etcd binary that can apply a member's raft log, also if it exists only in a unit's directory or in a container image. */
-import { mkdtemp, readlink, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { mkdtemp, readlink, realpath, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { asError } from '../../errors.ts';
 import { type Mount, mountOf, readMounts } from '../../local-data/mounts.ts';
 import { copyFromImage, type ImageFile } from '../../platform/container-images.ts';
+import { readUnitBinary } from '../../platform/instances/binary.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { refused } from '../errors.ts';
@@ -55,12 +56,12 @@ export async function findLogEtcd(
 const IMAGE_DIRECTORIES = ['/usr/local/bin', '/usr/bin', '/opt/bitnami/etcd/bin'];
 
 async function findInInstance(
-  { platform, next }: EtcdInstance,
+  instance: EtcdInstance,
   release: string,
   signal: AbortSignal,
   root: string,
 ): Promise<SuppliedEtcd | string | undefined> {
-  const { binary = 'etcd', image } = next ?? {};
+  const { binary = 'etcd', image } = instance.next ?? {};
   if (image !== undefined) {
     const paths = isAbsolute(binary) ? [binary] : IMAGE_DIRECTORIES.map((directory) => join(directory, binary));
     const use: SuppliedEtcd['use'] = (work, useSignal) => withImageEtcd({ image, paths }, release, work, useSignal, root);
@@ -71,13 +72,10 @@ async function findInInstance(
       return asError(error).message;
     }
   }
-  if (platform !== 'systemd' || !isAbsolute(binary)) return undefined;
-  const path = join(root, binary);
-  const stats = await stat(path).catch(() => undefined);
-  // The unit may run it as a user with fewer permissions than this process has.
-  if (stats !== undefined && (![0, process.getuid?.()].includes(stats.uid) || (stats.mode & 0o002) !== 0))
-    return `another user may change ${binary}, so it is only run if --etcd names it`;
-  const found = await findCompatibleEtcd(path, release, signal);
+  const own = await readUnitBinary(instance, root);
+  if (own === undefined) return undefined;
+  if (!own.isTrusted) return `another user may change ${own.path}, so it is only run if --etcd names it`;
+  const found = await findCompatibleEtcd(join(root, own.path), release, signal);
   return typeof found === 'string' ? found : { origin: binary, use: (work) => work(found) };
 }
 
