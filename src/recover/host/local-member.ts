@@ -236,8 +236,8 @@ export async function checkHost(
   // A member that joins is reached at its advertised address, like the one that it joins.
   await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
   const manifests = await Promise.all(pods.map(async (pod) => (await readText((await locateManifest(pod)) ?? '')) ?? ''));
-  if (pods.length > 0) await checkKubelet(manifests, { signal, progress });
-  return found.map(({ message, hint }) => `${message}: ${hint}`);
+  const unchecked = pods.length > 0 ? await checkKubelet(manifests, { signal, progress }) : [];
+  return [...found.map(({ message, hint }) => `${message}: ${hint}`), ...unchecked];
 }
 
 async function refuseOlderBinary(member: LocalMember, sightings: readonly Sighting[], signal: AbortSignal): Promise<void> {
