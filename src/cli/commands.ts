@@ -99,7 +99,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     },
   ],
   'Run and configure:': [
-    { name: 'run', summary: 'run the daemon: scheduled backups and maintenance', load: () => import('./commands/daemon/run.ts') },
+    { name: 'run', summary: 'take backups and maintain etcd, as a daemon or once', load: () => import('./commands/daemon/run.ts') },
     {
       name: 'config',
       arguments: '<action>',

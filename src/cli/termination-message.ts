@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import type { PruneResult } from '../backup/cleanup/prune.ts';
+import { backupShortcomingsOf, pruneShortcomingsOf } from '../backup/shortcomings.ts';
 import { asError, WardenError } from '../errors.ts';
 import { describeFailure } from './output/failure.ts';
 
@@ -18,20 +19,6 @@ export async function writeTerminationMessage(path: string, failure: Error | rea
 }
 
 /** Lists the reasons why a backup that was taken does not count as a success. */
-export function shortcomingsOf({ id, suspect, stores }: BackupResult, prune: PruneResult | Error | undefined): string[] {
-  return [
-    ...(suspect === undefined ? [] : [`backup ${id} is suspect: ${suspect}`]),
-    ...stores
-      .filter(({ outcome }) => outcome !== 'stored')
-      .map(({ store, error }) => `backup ${id} is not on store ${store}: ${error?.message ?? 'unknown reason'}`),
-    ...(prune instanceof Error ? [`old backups were not removed: ${prune.message}`] : []),
-    ...(prune instanceof Error || prune === undefined
-      ? []
-      : [
-          ...prune.skipped.map(({ store, message }) => `nothing was removed, because store ${store} could not be listed: ${message}`),
-          ...prune.lines
-            .filter(({ outcome }) => outcome === 'failed')
-            .map((line) => `backup ${line.id} was not removed from store ${line.store}: ${line.detail ?? 'unknown reason'}`),
-        ]),
-  ];
+export function shortcomingsOf(result: BackupResult, prune: PruneResult | Error | undefined): string[] {
+  return [...backupShortcomingsOf(result), ...(prune === undefined ? [] : pruneShortcomingsOf(prune))];
 }

@@ -31,7 +31,7 @@ const COMMON = ['config', 'telemetry'];
 const FOUNDATION = ['util', 'net', 'runtime'];
 // Layers inside a directory, for value imports. Types and the files directly in the directory are shared by all of them.
 const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  daemon: [['status'], ['cluster'], ['jobs']],
+  daemon: [['once'], ['status'], ['cluster'], ['jobs']],
   changes: [['recorder'], ['join'], ['segments']],
   etcd: [['coordination', 'hashkv'], ['kv'], ['cluster'], ['client'], ['transport']],
   config: [['load'], ['options'], ['formats']],

@@ -15,6 +15,10 @@ export const EXIT_CODES: Readonly<Record<number, string>> = {
   13: 'damaged or mismatched data',
   14: 'refused as unsafe',
   15: 'the doctor found a serious problem',
+  16: 'maintenance failed',
+  17: 'verification failed',
+  18: 'copies are missing',
+  19: 'retention failed',
   130: 'interrupted',
 };
 

@@ -1,8 +1,8 @@
 /** Implements `maintain`: the daemon's round, for a timer or a CronJob. */
 import { asError } from '../../errors.ts';
 import { maintain, type MaintainRequest, previewMaintenance } from '../../maintenance/maintain.ts';
-import type { Plan, Refusal } from '../../maintenance/planner/types.ts';
-import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
+import { obstaclesOf } from '../../maintenance/obstacles.ts';
+import type { Plan } from '../../maintenance/planner/types.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import type { DRY_RUN, TERMINATION_MESSAGE } from '../flags.ts';
 import { printNote } from '../output/terminal.ts';
@@ -35,11 +35,6 @@ export async function runScheduledMaintenance(
     await reportFailure(asError(error));
     throw error;
   }
-}
-
-/** Returns the refusals for which the daemon raises an alert. While etcd rejects writes, that is all of them. */
-function obstaclesOf({ refusals, noSpace }: Plan): readonly Refusal[] {
-  return refusals.filter(({ rule }) => noSpace || !EXPECTED_REFUSALS.has(rule));
 }
 
 /** Work that waits for its time, such as the maintenance window, is not due. */

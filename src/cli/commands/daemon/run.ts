@@ -1,16 +1,34 @@
-import { asError } from '../../../errors.ts';
+import { asError, usageError } from '../../../errors.ts';
 import { defineCommand } from '../../command.ts';
 import { RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
+import { ONCE_FLAGS } from '../../once/flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nWith --changes-keep, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.',
-  examples: [['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit']],
+    'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nWith --changes-keep, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.\nWith --once, it takes a backup, does the copies, retention, verification and maintenance that are due, sends notifications and the heartbeat, and exits. It needs no local state. A part that fails does not stop the others. A failed backup has the exit code of `backup`; with 16 to 19, the backup has not failed.',
+  exitCodes: {
+    3: 'some stores lack the new backup',
+    13: 'the new backup is suspect',
+    14: 'the endpoints belong to a different cluster than the earlier backups',
+    16: 'maintenance failed, or a safety rule blocks work that is due',
+    17: 'a stored backup is damaged, or could not be verified',
+    18: 'a store still lacks copies of earlier backups, or could not be listed',
+    19: 'expired backups could not be removed',
+  },
+  examples: [
+    ['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit'],
+    ['etcd-warden run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd --keep-last 24', 'from a timer or a CronJob'],
+  ],
+  options: ONCE_FLAGS,
   shows: ['to', ...RETENTION_FLAGS, 'schedule', 'changes-keep', 'recipients', 'http-listen', 'log-level'],
   describes: NAMES_CLUSTER,
   changes: true,
   connects: () => true,
-  async run({ loaded, options, context, json }) {
+  async run(invocation) {
+    const { loaded, options, context, json } = invocation;
+    if (options.once === true) return (await import('../../once/once.ts')).runOnceCommand(invocation);
+    if (options.metricsFile !== undefined || options.terminationMessage !== undefined)
+      throw usageError('--metrics-file and --termination-message need --once', 'the daemon serves its metrics at /metrics');
     const [{ loadConfig }, { runDaemon }, { version }] = await Promise.all([
       import('../../../config/load/load.ts'),
       import('../../../daemon/daemon.ts'),

@@ -1,0 +1,108 @@
+/** Selects the clusters for `run --once`, and reports its result. */
+import type { LoadedConfig } from '../../config/load/load.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { exitCodeOf, hasFailed, type Part } from '../../daemon/once/parts.ts';
+import { type ClusterReport, runOnce } from '../../daemon/once/run-once.ts';
+import { unusedOptionsOf } from '../../daemon/once/unused-options.ts';
+import { asError, usageError } from '../../errors.ts';
+import { clusterOf } from '../../store/stores.ts';
+import { writeBackupMetrics } from '../backup-metrics.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { fields, indented, printable, type Text } from '../output/text.ts';
+import { chosenCluster, requireStore } from '../selection.ts';
+import { writeTerminationMessage } from '../termination-message.ts';
+import type { ONCE_FLAGS } from './flags.ts';
+
+type OnceInvocation = Invocation<typeof ONCE_FLAGS>;
+
+const OUTCOME_LABELS: Readonly<Record<Part['outcome'], string>> = {
+  done: 'done',
+  nothing: 'nothing to do',
+  off: 'off',
+  failed: 'FAILED',
+  refused: 'REFUSED',
+};
+
+/** All five parts must fit into the 4096 bytes of a termination message. */
+const MAX_REASON_LENGTH = 700;
+
+export async function runOnceCommand(invocation: OnceInvocation): Promise<CommandResult> {
+  const { loaded, context, inPod = false } = invocation;
+  let reports: readonly ClusterReport[];
+  try {
+    const clusters = selectClusters(invocation);
+    const unused = unusedOptionsOf(
+      optionsInUse(loaded),
+      clusters.map(({ name }) => name),
+    );
+    if (unused.length > 0) context.logger.warn({ options: unused }, 'these options need the daemon; a single run does not act on them');
+    reports = await runOnce({ clusters, inPod }, context);
+  } catch (error) {
+    await reportFailure(asError(error), invocation);
+    throw error;
+  }
+
+  const exitCode = exitCodeOf(reports.flatMap(({ parts }) => parts));
+  if (exitCode !== 0) await reportFailure(reports.flatMap(failureLinesOf), invocation);
+  for (const report of reports) await writeMetrics(report, invocation);
+  return {
+    exitCode,
+    json: { outcome: exitCode === 0 ? 'done' : 'failed', clusters: reports.map(clusterJson) },
+    text: reports.map(clusterText),
+  };
+}
+
+function selectClusters({ loaded, options }: OnceInvocation): ClusterConfig[] {
+  const configured = Object.values(loaded.config.clusters);
+  const wantsOne = loaded.selected.cluster !== undefined || options.metricsFile !== undefined;
+  const clusters = configured.length > 1 && !wantsOne ? configured : [clusterOf(loaded.config, chosenCluster(loaded))];
+  for (const cluster of clusters) if (cluster.backup.enabled) requireStore(cluster);
+  if (!clusters.some(({ backup, maintenance }) => backup.enabled || maintenance.enabled))
+    throw usageError('there is nothing to do: backups and maintenance are both disabled', 'set backup.enabled or maintenance.enabled');
+  return clusters;
+}
+
+/** Returns the options that the user has set to something other than off. */
+function optionsInUse({ entries }: LoadedConfig): string[] {
+  const isOff = (value: unknown): boolean => value === undefined || value === false || value === 'off';
+  return entries.filter(({ origin, value }) => origin.kind !== 'default' && !isOff(value)).map(({ path }) => path);
+}
+
+async function reportFailure(failure: Error | readonly string[], { options, context }: OnceInvocation): Promise<void> {
+  if (options.terminationMessage === undefined) return;
+  await writeTerminationMessage(options.terminationMessage, failure).catch((error: unknown) =>
+    context.logger.warn({ error: asError(error) }, 'cannot write the termination message'),
+  );
+}
+
+async function writeMetrics({ cluster, backup, maxAgeMs }: ClusterReport, { options, context }: OnceInvocation): Promise<void> {
+  if (options.metricsFile === undefined || backup === undefined) return;
+  await writeBackupMetrics(options.metricsFile, cluster, backup, { nowMs: context.now().getTime(), maxAgeMs }).catch((error: unknown) =>
+    context.logger.warn({ error: asError(error) }, 'cannot write the metrics file'),
+  );
+}
+
+/** A backup that succeeded is named too, because that is the first question about a failed Job. */
+function failureLinesOf({ cluster, parts }: ClusterReport): string[] {
+  const failures = parts.filter(hasFailed);
+  if (failures.length === 0) return [];
+  const goodBackup = parts.filter(({ part, outcome }) => part === 'backup' && outcome === 'done');
+  return [...failures, ...goodBackup].map(({ part, outcome, messages }) => {
+    const reason = printable(messages.join('; ')).slice(0, MAX_REASON_LENGTH);
+    return `${cluster.name}: ${part} ${outcome}: ${reason}`;
+  });
+}
+
+function clusterJson({ cluster, parts, backup }: ClusterReport): unknown {
+  return { cluster: cluster.name, parts, backup: backup instanceof Error ? undefined : backup };
+}
+
+function clusterText({ cluster, parts }: ClusterReport): Text {
+  const rows = parts.map(({ part, outcome, messages }): [string, Text] => {
+    const label = OUTCOME_LABELS[outcome];
+    return [part, messages.length === 0 ? label : messages.map((message) => `${label}: ${message}`)];
+  });
+  const isIdle = parts.every(({ outcome }) => outcome === 'nothing' || outcome === 'off');
+  const success = isIdle ? OUTCOME_LABELS.nothing : OUTCOME_LABELS.done;
+  return [`cluster ${cluster.name}: ${parts.some(hasFailed) ? OUTCOME_LABELS.failed : success}`, indented(fields(rows), 2)];
+}

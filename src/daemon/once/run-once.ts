@@ -1,0 +1,162 @@
+/** Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners. */
+import { hostname } from 'node:os';
+import type { BackupResult } from '../../backup/backup.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { Condition } from '../../notify/types.ts';
+import { registerDisk } from '../../store/local/disk-timeout.ts';
+import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import { createMetrics } from '../../telemetry/metrics.ts';
+import { systemClock } from '../clock.ts';
+import { ClusterController, type ClusterStatus, type ControllerPorts } from '../cluster/controller.ts';
+import { startLeadership } from '../cluster/leader-election.ts';
+import { observeWithClient } from '../cluster/observer.ts';
+import { readQuotaFromMetrics } from '../cluster/quota-cache.ts';
+import { assessWithClient } from '../cluster/succession-monitor.ts';
+import { createDiskProbe, createJobExecutor } from '../jobs/executor.ts';
+import { createHangTrackers } from '../jobs/hang-trackers.ts';
+import { type JobExecutor, JobQueue } from '../jobs/queue.ts';
+import type { JobRequest } from '../jobs/registry.ts';
+import { Advisor } from '../status/advisor.ts';
+import { findingsOf } from '../status/cluster-findings.ts';
+import { conditionsOf } from '../status/notification-conditions.ts';
+import { readiness } from '../status/readiness.ts';
+import { JobResults } from './job-results.ts';
+import { notify, withFailedParts } from './notifications.ts';
+import { hasFailed, type Part, partsOf } from './parts.ts';
+
+export interface OnceRequest {
+  readonly clusters: readonly ClusterConfig[];
+  readonly inPod: boolean;
+}
+
+export interface ClusterReport {
+  readonly cluster: ClusterConfig;
+  readonly parts: readonly Part[];
+  /** Undefined if backups are off. */
+  readonly backup: BackupResult | Error | undefined;
+  /** The age at which the newest backup becomes too old. Undefined if the stores were not listed. */
+  readonly maxAgeMs: number | undefined;
+}
+
+interface FinishedCluster extends ClusterReport {
+  readonly status: ClusterStatus;
+}
+
+/** @throws only when the signal aborts; all failures are in the reports */
+export async function runOnce({ clusters, inPod }: OnceRequest, context: JobContext): Promise<readonly ClusterReport[]> {
+  const { finished, stuck } = await runJobs(clusters, context);
+  context.signal.throwIfAborted();
+  if (context.config.notify.receivers.length === 0) return finished;
+
+  // Each pod of a CronJob has a different host name.
+  const sender = inPod ? 'job' : hostname();
+  for (const { cluster, parts, status } of finished) {
+    const assessed = await assess(status, stuck, context);
+    const conditions = withFailedParts(cluster.name, assessed, parts.filter(hasFailed));
+    await notify({ cluster, conditions, sender, ttlMs: status.maxAgeMs }, context);
+  }
+  return finished;
+}
+
+async function runJobs(
+  clusters: readonly ClusterConfig[],
+  context: JobContext,
+): Promise<{ readonly finished: readonly FinishedCluster[]; readonly stuck: readonly StuckProcess[] }> {
+  const { config, logger, signal } = context;
+  const { stateDir } = config;
+  const services = { clock: systemClock, logger, metrics: createMetrics() };
+
+  registerDisk(stateDir);
+  const hanging = createHangTrackers({ ...services, stateDir, probe: createDiskProbe(() => config, logger) });
+  hanging.disks.configure(config.stores);
+  await hanging.abandonedJobs.tick();
+  signal.throwIfAborted();
+
+  const runs = clusters.map((cluster) => ({ cluster, jobs: new JobResults() }));
+  const execute = createJobExecutor(() => config, logger, hanging);
+  const executeAndCollect: JobExecutor = async (job, hooks) => {
+    const running = execute(forSingleRun(job), hooks);
+    const run = runs.find(({ cluster }) => cluster.name === job.request.cluster);
+    await run?.jobs.collect(job.kind, running);
+    return running;
+  };
+  const queue = new JobQueue(executeAndCollect, services.clock, services.metrics);
+  queue.setHeavyLimit(config.daemon.heavyJobs);
+
+  const stop = (): void => {
+    void queue.close();
+    queue.stop('the run was stopped');
+  };
+  signal.addEventListener('abort', stop);
+  try {
+    const finished = await Promise.all(runs.map(({ cluster, jobs }) => runCluster(cluster, jobs, { ...services, queue }, context)));
+    return { finished, stuck: hanging.abandonedJobs.known };
+  } finally {
+    signal.removeEventListener('abort', stop);
+    hanging.disks.close();
+    await queue.close();
+  }
+}
+
+async function runCluster(
+  cluster: ClusterConfig,
+  jobs: JobResults,
+  services: Pick<ControllerPorts, 'clock' | 'metrics' | 'queue'>,
+  { config, logger, signal }: JobContext,
+): Promise<FinishedCluster> {
+  const controller = new ClusterController(withoutDaemonWork(cluster), config.stateDir, {
+    ...services,
+    logger: logger.child({ cluster: cluster.name }),
+    random: Math.random,
+    wake: () => undefined,
+    startLeadership,
+    observe: observeWithClient,
+    readQuota: readQuotaFromMetrics,
+    assess: assessWithClient,
+  });
+  // A derived signal, because one listener for each of many clusters would look like a leak.
+  const stopping = AbortSignal.any([signal]);
+  const stop = (): void => void controller.close();
+  stopping.addEventListener('abort', stop);
+  try {
+    await controller.runOnce();
+  } finally {
+    stopping.removeEventListener('abort', stop);
+    await controller.close();
+  }
+
+  // Unless the configuration has a schedule or a limit, only the stored backups show how often the timer fires.
+  const observed = controller.status();
+  const maxAgeMs = observed.inventory?.maxAgeMs;
+  const status = { ...observed, maxAgeMs: maxAgeMs ?? observed.maxAgeMs };
+  return { cluster, status, maxAgeMs, parts: partsOf(cluster, jobs, status), backup: jobs.last('backup') };
+}
+
+/** Drills and the change log need the daemon, so they are never overdue here. The jobs still get the full configuration. */
+function withoutDaemonWork(cluster: ClusterConfig): ClusterConfig {
+  const { drill, changes } = cluster;
+  return {
+    ...cluster,
+    drill: { ...drill, schedule: { ...drill.schedule, cron: undefined } },
+    changes: { ...changes, keepMs: undefined },
+  };
+}
+
+/** A single run cannot retry later, so its jobs wait for the cluster lock. Its backup has no next slot to finish before. */
+function forSingleRun(job: JobRequest): JobRequest {
+  if (job.kind === 'backup') return { ...job, request: { ...job.request, manual: true, deadline: undefined } };
+  if (job.kind === 'maintain') return { ...job, request: { ...job.request, manual: true, withoutDaemon: true } };
+  return job;
+}
+
+/** Returns the problems that a daemon with this status would notify about. */
+async function assess(status: ClusterStatus, stuck: readonly StuckProcess[], context: JobContext): Promise<Condition[]> {
+  const { config, logger, signal, now } = context;
+  const nowMs = now().getTime();
+  const advisor = new Advisor(logger, signal);
+  await advisor.load();
+  const findings = advisor.advise(findingsOf(status, nowMs), status, config);
+  const ready = readiness([status], { nowMs, sinceTickMs: 0, stopping: false, stuck });
+  return conditionsOf([status], ready, { [status.cluster]: findings });
+}
