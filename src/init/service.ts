@@ -14,7 +14,8 @@ import type { StoreAccess } from './store-access.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, isTemporary } from './units.ts';
 
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
-const UNITS = ['etcd-warden.service', 'etcd-warden-backup.service', 'etcd-warden-backup.timer'];
+const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
+const UNITS = ['etcd-warden.service', ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
 const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
 const FIRST_WITH_CREDENTIALS = 247;
 const FIRST_WITH_CREDSTORE = 251;
@@ -96,7 +97,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
     ...(await readMissingUnits(warnings)),
     ...Object.entries(watch ?? {}).map(([type, content]) => ({ path: join(UNIT_DIRECTORY, `${CERTIFICATES_UNIT}.${type}`), content })),
     { path: join(UNIT_DIRECTORY, `${UNITS[0]}.d/init.conf`), content: dropInOf(needs, watch && `${CERTIFICATES_UNIT}.path`) },
-    { path: join(UNIT_DIRECTORY, `${UNITS[1]}.d/init.conf`), content: dropInOf(needs) },
+    ...TIMERS.map((name) => ({ path: join(UNIT_DIRECTORY, `${name}.service.d/init.conf`), content: dropInOf(needs) })),
   ];
   if (version === undefined)
     warnings.push('this host has no systemctl: without systemd, run `etcd-warden run` as root under your supervisor');

@@ -11,6 +11,7 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 test.each([
   ['etcd-warden.service', /^$/],
   ['etcd-warden-backup.service', /^(api|notify)-/],
+  ['etcd-warden-once.service', /^api-/],
 ])('%s loads every secret that it can use from /etc/credstore', (unit, unused) => {
   const options: readonly Option[] = Object.values(OPTIONS).flat();
   const names = options.filter(({ format }) => format === 'secret').map(({ credential, flag }) => credential ?? flag!);
