@@ -1,4 +1,5 @@
-# One backup every hour, as a Job. Its pod meets the *restricted* Pod Security Standard.
+# Every hour, a Job takes a backup, prunes and verifies older ones, and compacts and defragments etcd if that is due. For backups alone, set
+# maintenance.enabled to false. The pod meets the *restricted* Pod Security Standard.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
@@ -25,6 +26,8 @@ data:
         - https://etcd-0.etcd:2379
         - https://etcd-1.etcd:2379
         - https://etcd-2.etcd:2379
+        maintenance:
+          enabled: true
         retention:
           keepDaily: 7
           keepHourly: 24
@@ -70,6 +73,9 @@ spec:
           # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
             onExitCodes: { containerName: backup, operator: In, values: [2, 12, 13, 14] }
+          # Maintenance, verification, copies or retention failed. A retry would repeat the backup, so they wait for the next run.
+          - action: FailJob
+            onExitCodes: { containerName: backup, operator: In, values: [16, 17, 18, 19] }
       template:
         metadata:
           labels:
@@ -94,8 +100,8 @@ spec:
               image: etcd-warden:1.1.0
               imagePullPolicy: IfNotPresent
               args:
-                - backup
-                - --prune
+                - run
+                - --once
                 - --cluster=main
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log

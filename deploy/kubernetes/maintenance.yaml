@@ -89,7 +89,8 @@ spec:
               image: etcd-warden:1.1.0
               imagePullPolicy: IfNotPresent
               args:
-                - maintain
+                - run
+                - --once
                 - --cluster=main
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log

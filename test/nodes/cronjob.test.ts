@@ -1,6 +1,11 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
+import { CHART, type Manifest, podTemplateOf } from '../support/kubernetes/kube-chart.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT } from '../support/nodes/product.ts';
+import { S3 } from '../support/nodes/services.ts';
 import { HELM_S3, useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 
 const kubectl = 'kubectl -n backups';
@@ -8,11 +13,13 @@ const kubectl = 'kubectl -n backups';
 const RARELY = `'--set=config.clusters.main.backup.schedule=0 0 29 2 *'`;
 const PKI = '/etc/kubernetes/pki/etcd';
 
-describe('the chart in cronjob mode, in a restricted namespace', () => {
-  let cluster: Cluster;
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await useCluster({ workloadsOnly: true });
+});
 
+describe('the chart in cronjob mode, in a restricted namespace', () => {
   beforeAll(async () => {
-    cluster = await useCluster({ workloadsOnly: true });
     await cluster.createNamespace('backups');
     await cluster.nodes[0].sh(`${kubectl} create secret generic etcd-client-tls --from-file=${PKI}/ca.crt \\
       --from-file=tls.crt=${PKI}/healthcheck-client.crt --from-file=tls.key=${PKI}/healthcheck-client.key`);
@@ -54,5 +61,113 @@ describe('the chart in cronjob mode, in a restricted namespace', () => {
     ]);
     const terminated = { exitCode: 2, message: expect.stringContaining('tls.key') };
     expect(JSON.parse(pods)).toMatchObject({ items: [{ status: { containerStatuses: [{ state: { terminated } }] } }] });
+  });
+});
+
+// Each test continues the one before.
+describe('CronJobs alone, for an etcd near its quota', () => {
+  const shop = 'kubectl -n shop';
+  const MEMBERS = ['etcd-0', 'etcd-1', 'etcd-2'];
+  const ENDPOINTS = MEMBERS.map((name) => `http://${name}.etcd-headless:2379`);
+  const QUOTA = 32 * 2 ** 20;
+  /** The nodes already have this image. */
+  const { image: ETCD_IMAGE } = parse(readFileSync(join(CHART, 'values.yaml'), 'utf8')).sidecar as { image: string };
+  /** Overwrites one key through etcd's JSON gateway, until the history fills 85 % of the quota. */
+  const FILLER = `
+    const call = (path, body) => fetch('${ENDPOINTS[0]}/v3/' + path, { method: 'POST', body: JSON.stringify(body) }).then((reply) => reply.json());
+    const put = () => call('kv/put', { key: btoa('counter'), value: btoa('x'.repeat(16000)) });
+    while ((await call('maintenance/status', {})).dbSize < ${0.85 * QUOTA}) await Promise.all(Array.from({ length: 8 }, put));`;
+
+  const etcdctl = (args: string): Promise<string> => cluster.paste(`${shop} exec etcd-0 -- etcdctl --command-timeout=20s ${args}`);
+  const upgrade = (flags: string): Promise<string> =>
+    cluster.paste(`helm upgrade etcd-warden ${CURRENT.chart} -n shop --reuse-values ${flags}`);
+  const waitFor = (command: string): Promise<string> => cluster.paste(`timeout 150 sh -c 'until ${command}; do sleep 1; done'`);
+
+  async function readSizes(): Promise<number[]> {
+    const statuses = JSON.parse(await etcdctl(`endpoint status -w json --endpoints=${ENDPOINTS.join()}`)) as {
+      Status: { dbSize: number };
+    }[];
+    return statuses.map(({ Status }) => Status.dbSize);
+  }
+
+  async function listBackups(): Promise<string[]> {
+    const listed = await cluster.paste(`etcd-warden list --json --from ${WORKSTATION_S3.address}-shop`, { env: WORKSTATION_S3.env });
+    return (JSON.parse(listed) as { backups: { id: string }[] }).backups.map(({ id }) => id);
+  }
+
+  /** Starts a pod with the volumes and the security settings of the Jobs. @param containersOf gets the container of the Jobs */
+  async function startPod(name: string, containersOf: (warden: object) => object): Promise<void> {
+    const { spec } = podTemplateOf(await cluster.get<Manifest>('-n shop cronjob/etcd-warden'))!;
+    const metadata = { name, namespace: 'shop' };
+    await cluster.apply({ apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...spec, ...containersOf(spec.containers[0]!) } });
+  }
+
+  beforeAll(async () => {
+    const fixture = readFileSync(join(import.meta.dirname, '../fixtures/etcd-by-variables.yaml'), 'utf8');
+    const [service, , set] = parseAllDocuments(fixture).map((document) => document.toJS());
+    const [etcd] = set.spec.template.spec.containers;
+    etcd.image = ETCD_IMAGE;
+    etcd.env.push({ name: 'ETCD_QUOTA_BACKEND_BYTES', value: String(QUOTA) });
+    await cluster.createNamespace('shop');
+    await cluster.paste(`${shop} create -f -`, { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [service, set] }) });
+
+    const retention = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 };
+    const maintenance = { keep: 200, minGain: '1MiB', settle: '1s' };
+    const offsite = { type: 's3', bucket: S3.bucket, region: S3.region, prefix: 'main-shop' };
+    const config = { clusters: { main: { endpoints: ENDPOINTS, retention, maintenance } }, stores: { offsite } };
+    await cluster.paste(`helm install etcd-warden ${CURRENT.chart} -n shop --values=- ${HELM_S3} ${RARELY}`, {
+      input: JSON.stringify({ existingSecret: 'etcd-warden', config }),
+    });
+
+    for (const member of MEMBERS) await waitFor(`${shop} exec ${member} -- etcdctl put color green`);
+    await startPod('filler', (warden) => ({
+      containers: [{ ...warden, command: ['/nodejs/bin/node'], args: ['--input-type=module', '-e', FILLER] }],
+    }));
+    await cluster.paste(`${shop} wait --for=jsonpath={.status.phase}=Succeeded pod/filler --timeout=2m`);
+  });
+
+  test('a release that has not asked for maintenance takes and verifies a backup, and keeps all history', async () => {
+    await cluster.paste(
+      `${shop} create job first --from=cronjob/etcd-warden; ${shop} wait --for=condition=Complete job/first --timeout=2m`,
+    );
+    expect(await cluster.paste(`${shop} logs job/first`)).toMatch(/verification:? +done/);
+    expect(await etcdctl('get color --rev=2')).toContain('green');
+    expect(Math.min(...(await readSizes()))).toBeGreaterThan(0.8 * QUOTA);
+  });
+
+  test('refused maintenance fails the Job after its backup, without a retry', async () => {
+    await upgrade('--set config.clusters.main.maintenance.enabled=true,clusterDefaults.maintenance.maxFreeze=1ms');
+    await cluster.paste(
+      `${shop} create job refused --from=cronjob/etcd-warden; ${shop} wait --for=condition=Failed job/refused --timeout=2m`,
+    );
+    const terminated = { exitCode: 16, message: expect.stringMatching(/^main: maintenance refused: .*\nmain: backup done: /s) };
+    expect(await cluster.get('-n shop pods -l job-name=refused')).toMatchObject({
+      items: [{ status: { containerStatuses: [{ state: { terminated } }] } }],
+    });
+  });
+
+  test('a scheduled Job takes a backup, prunes the earlier one, and shrinks every member', async () => {
+    const before = await listBackups();
+    await etcdctl('put color blue');
+    await cluster.paste(`${shop} delete jobs --all`);
+    await upgrade(`--set clusterDefaults.maintenance.maxFreeze=20s '--set=config.clusters.main.backup.schedule=* * * * *'`);
+    await waitFor(`${shop} get jobs -o name | grep -q .`);
+    await cluster.paste([
+      `${shop} patch cronjob etcd-warden -p '{"spec":{"suspend":true}}'`,
+      `${shop} wait --for=condition=Complete jobs --all --timeout=2m`,
+    ]);
+    expect(Math.max(...(await readSizes()))).toBeLessThan(0.3 * QUOTA);
+    const after = await listBackups();
+    expect(after).toHaveLength(1);
+    expect(before).not.toContain(after[0]);
+  });
+
+  test('that backup is restored, and etcd serves its data', async () => {
+    const dataDir = '--data-dir=/var/lib/etcd-warden/restored';
+    await startPod('restored', (warden) => ({
+      initContainers: [{ ...warden, name: 'restore', args: ['restore', '--latest', dataDir] }],
+      containers: [{ ...warden, name: 'etcd', image: ETCD_IMAGE, command: ['etcd'], args: [dataDir] }],
+    }));
+    expect(await waitFor(`${shop} exec restored -c etcd -- etcdctl get color`)).toContain('blue');
   });
 });

@@ -11,6 +11,7 @@ import { isCollection, isMap, isScalar, parseDocument, type Pair, type Scalar } 
 import { LISTS, type Option } from '../../src/config/options/option.ts';
 import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retention.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
+import { DAEMON_ONLY_OPTIONS } from '../../src/daemon/once/unused-options.ts';
 import { program } from '../programs.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -38,8 +39,11 @@ export function chartFiles(): Files {
 }
 
 function filesInChart(): Files {
-  const values = valuesOf(readFileSync(join(CHART, 'values.yaml'), 'utf8'));
+  const text = readFileSync(join(CHART, 'values.yaml'), 'utf8');
+  const values = valuesOf(text);
   return {
+    'deploy/helm/etcd-warden/files/defaults.json': `${JSON.stringify(parseDocument(text), null, 2)}\n`,
+    'deploy/helm/etcd-warden/files/daemon-only.json': `${JSON.stringify(DAEMON_ONLY_OPTIONS, null, 2)}\n`,
     'deploy/helm/etcd-warden/files/etcd-warden.rules.yaml': readFileSync(join(ROOT, 'deploy/prometheus/etcd-warden.rules.yaml'), 'utf8'),
     'deploy/helm/etcd-warden/values.schema.json': `${JSON.stringify(chartSchema(values), null, 2)}\n`,
     'deploy/helm/etcd-warden/README.md': valuesMarkdown(values),
@@ -59,7 +63,7 @@ function renderManifests(example: string): string {
 }
 
 /** Returns the leaves of values.yaml. Each comment describes the value that follows it. */
-function valuesOf(text: string): Value[] {
+export function valuesOf(text: string): Value[] {
   const visit = (node: unknown, path: string, doc: string): Value[] => {
     if (isMap(node) && node.items.length > 0 && !PASS_THROUGH_VALUES.test(path) && path !== 'config' && path !== 'clusterDefaults')
       return (node.items as Pair<Scalar<string>>[]).flatMap(({ key, value }, index) => {

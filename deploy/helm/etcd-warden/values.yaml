@@ -1,8 +1,8 @@
 # README.md describes all values, and docs/kubernetes.md describes the installation.
 
-# `cronjob` takes one backup per run, or with `backup.enabled: false` runs one round of maintenance. `deployment` runs the daemon for an
-# external etcd. `sidecar` runs an etcd cluster with a daemon in each pod. `control-plane` runs the daemon on the control-plane nodes, for
-# the Kubernetes cluster's own etcd.
+# `cronjob` runs Jobs that take, verify and prune backups, and with `clusterDefaults.maintenance.enabled: true` also maintain etcd.
+# `deployment` runs the daemon for an external etcd. `sidecar` runs an etcd cluster with a daemon in each pod. `control-plane` runs the
+# daemon on the control-plane nodes, for the Kubernetes cluster's own etcd.
 mode: cronjob
 
 # The etcd-warden configuration file. It needs at least one store, unless all clusters have `backup.enabled: false`.
@@ -34,6 +34,9 @@ image:
   repository: etcd-warden
   # Default: the chart's `appVersion`.
   tag: ''
+  # In `cronjob` mode: the image is release 1.2.0 or newer, although `image.tag` does not show it. With an older image, a Job only takes and
+  # prunes backups.
+  hasRunOnce: false
   # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
 # Secrets for a private registry, such as `[{ name: registry }]`.

@@ -127,10 +127,11 @@ describe.each(FILES)('deploy/kubernetes/%s', (file) => {
 });
 
 describe('deploy/kubernetes', () => {
-  test('the CronJob takes one backup, never two concurrently, and a partial backup counts as failed', () => {
+  test('the CronJob takes a backup and maintains etcd, never twice concurrently', () => {
     const job = resources('cronjob.yaml').find(({ kind }) => kind === 'CronJob')!;
     const pod = podOf('cronjob.yaml');
-    expect(pod.containers[0]?.args?.[0]).toBe('backup');
+    expect(pod.containers[0]?.args?.slice(0, 2)).toEqual(['run', '--once']);
+    expect(configOf('cronjob.yaml').clusters['main']?.maintenance.enabled).toBe(true);
     expect(pod.restartPolicy).toBe('Never');
     expect(job.spec['concurrencyPolicy']).toBe('Forbid');
   });

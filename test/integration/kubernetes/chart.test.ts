@@ -55,6 +55,7 @@ const INSTALLATIONS: Readonly<Record<string, Readonly<Record<string, unknown>>>>
         'a-cluster-with-the-longest-possible-name': {
           endpoints: '10.0.0.9:2379',
           backup: { schedule: '5 1 * * *', timeZone: 'Europe/Berlin' },
+          maintenance: { schedule: '*/10 * * * *' },
         },
       },
       stores,
@@ -285,6 +286,11 @@ describe('the chart', () => {
       { config: { stores, clusters: { main: { ...clusters.main, backup: { schedule: 'off' } } } } },
       'config.clusters.main.backup.schedule is "off"',
     ],
+    [
+      'an unquoted `off` as the schedule of a CronJob',
+      { clusterDefaults: { backup: { schedule: false } }, config: { stores, clusters } },
+      'a CronJob needs five fields',
+    ],
     ['metrics for a Job', { monitoring, config: { stores, clusters } }, 'monitoring.serviceMonitor needs a daemon'],
     [
       'a network policy with the host network',
@@ -385,6 +391,11 @@ test('a Job is retried only after failures that a retry can fix', async () => {
     action: 'FailJob',
     onExitCodes: { containerName: 'backup', operator: 'In', values },
   });
+  const afterBackup = ['maintenance-failed', 'reverification-failed', 'copies-missing', 'retention-failed'] as const;
+  expect(job).toHaveProperty('spec.podFailurePolicy.rules.2', {
+    action: 'FailJob',
+    onExitCodes: { containerName: 'backup', operator: 'In', values: afterBackup.map((code) => ERRORS[code].exit) },
+  });
   for (const code of ['partial', 'locked', 'unreachable', 'store-unavailable', 'interrupted'] as const)
     expect(values).not.toContain(ERRORS[code].exit);
 });
@@ -453,8 +464,8 @@ test('a cluster without backups gets a maintenance CronJob, and only the alerts 
     monitoring: { prometheusRule: { enabled: true } },
   });
   const jobs = manifests.filter(({ kind }) => kind === 'CronJob');
-  expect(jobs.map((job) => [job.metadata.name, job.spec!['schedule'], podTemplateOf(job)!.spec.containers[0]!.args![0]])).toEqual([
-    ['etcd-warden-edge', '5 * * * *', 'maintain'],
+  expect(jobs.map((job) => [job.metadata.name, job.spec!['schedule'], podTemplateOf(job)!.spec.containers[0]!.name])).toEqual([
+    ['etcd-warden-edge', '5 * * * *', 'maintenance'],
     ['etcd-warden-main', '0 * * * *', 'backup'],
   ]);
   writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));

@@ -1,4 +1,5 @@
-# One backup every hour, as a Job. Its pod meets the *restricted* Pod Security Standard.
+# Every hour, a Job takes a backup, prunes and verifies older ones, and compacts and defragments etcd if that is due. For backups alone, set
+# maintenance.enabled to false. The pod meets the *restricted* Pod Security Standard.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
@@ -13,6 +14,8 @@ config:
       endpoints: [https://etcd-0.etcd:2379, https://etcd-1.etcd:2379, https://etcd-2.etcd:2379]
       backup:
         schedule: '17 * * * *'
+      maintenance:
+        enabled: true
   stores:
     offsite:
       type: s3

@@ -5,24 +5,7 @@
 {{- if and .Values.controlPlane.backupFiles (ne $mode "control-plane") -}}
 {{- fail "controlPlane.backupFiles needs mode=control-plane, whose pods run on the nodes that have the files" -}}
 {{- end -}}
-{{- $known := dict -}}
-{{- if eq $mode "control-plane" -}}
-  {{- $platform := include "etcd-warden.platform" . | fromYaml -}}
-  {{- $own := "https://127.0.0.1:2379" -}}
-  {{- $files := dict -}}
-  {{- range $option, $file := $platform.files }}{{ $_ := set $files $option (print $platform.folder "/" $file) }}{{ end -}}
-  {{- $known = dict "endpoints" (list $own) "member" $own "tls" $files "restore" (dict "platform" $platform.name) -}}
-  {{- with .Values.controlPlane.encryptionConfig -}}
-    {{- $_ := set $known "kubernetes" (dict "encryptionConfig" .) -}}
-  {{- end -}}
-{{- else -}}
-  {{- if eq $mode "sidecar" -}}
-    {{- $known = dict "endpoints" (include "etcd-warden.members" . | fromYamlArray) -}}
-  {{- end -}}
-  {{- if .Values.etcdTls.existingSecret -}}
-    {{- $_ := set $known "tls" (dict "caFile" "/etc/etcd-tls/ca.crt" "certFile" "/etc/etcd-tls/tls.crt" "keyFile" "/etc/etcd-tls/tls.key") -}}
-  {{- end -}}
-{{- end -}}
+{{- $known := include "etcd-warden.modeOptions" . | fromYaml -}}
 {{- $general := deepCopy .Values.clusterDefaults -}}
 {{- if eq $mode "sidecar" -}}
   {{- /* The change log shares its volume with the etcd data. */ -}}
@@ -68,6 +51,9 @@
     {{- $files := concat (list $platform.name $pki $.Values.controlPlane.encryptionConfig) (kindIs "string" $own | ternary (toString $own | splitList ",") $own) -}}
     {{- $merged = mergeOverwrite $merged (dict "backup" (dict "files" ($files | compact | uniq))) -}}
   {{- end -}}
+  {{- if and (eq $mode "cronjob") (not (include "etcd-warden.wantsMaintenance" $merged)) -}}
+    {{- $_ := set $merged "maintenance" (set ($merged.maintenance | default dict) "enabled" false) -}}
+  {{- end -}}
   {{- $_ := set $clusters $name $merged -}}
 {{- end -}}
 {{- $_ := set $config "clusters" $clusters -}}
@@ -79,6 +65,30 @@
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}
 {{- mergeOverwrite $defaults $config | toYaml -}}
+{{- end -}}
+
+{{- /* Renders the cluster options that follow from the mode. They override `clusterDefaults`. */ -}}
+{{- define "etcd-warden.modeOptions" -}}
+{{- $mode := include "etcd-warden.mode" . -}}
+{{- $known := dict -}}
+{{- if eq $mode "control-plane" -}}
+  {{- $platform := include "etcd-warden.platform" . | fromYaml -}}
+  {{- $own := "https://127.0.0.1:2379" -}}
+  {{- $files := dict -}}
+  {{- range $option, $file := $platform.files }}{{ $_ := set $files $option (print $platform.folder "/" $file) }}{{ end -}}
+  {{- $known = dict "endpoints" (list $own) "member" $own "tls" $files "restore" (dict "platform" $platform.name) -}}
+  {{- with .Values.controlPlane.encryptionConfig -}}
+    {{- $_ := set $known "kubernetes" (dict "encryptionConfig" .) -}}
+  {{- end -}}
+{{- else -}}
+  {{- if eq $mode "sidecar" -}}
+    {{- $known = dict "endpoints" (include "etcd-warden.members" . | fromYamlArray) -}}
+  {{- end -}}
+  {{- if .Values.etcdTls.existingSecret -}}
+    {{- $_ := set $known "tls" (dict "caFile" "/etc/etcd-tls/ca.crt" "certFile" "/etc/etcd-tls/tls.crt" "keyFile" "/etc/etcd-tls/tls.key") -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $known -}}
 {{- end -}}
 
 {{- /* Takes the options of a cluster. Renders nothing unless they switch its backups off. */ -}}

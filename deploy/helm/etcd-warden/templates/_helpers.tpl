@@ -91,15 +91,6 @@ tolerations:
 {{- $name -}}
 {{- end -}}
 
-{{- /* Lists the CronJobs, one per cluster: `name`, and as `work` either `backup` or `maintenance`. */ -}}
-{{- define "etcd-warden.jobs" -}}
-{{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
-{{- range $cluster, $options := $clusters }}
-- name: {{ include "etcd-warden.jobName" (list (include "etcd-warden.name" $) (gt (len $clusters) 1 | ternary $cluster "")) }}
-  work: {{ include "etcd-warden.backupsOff" $options | empty | ternary "backup" "maintenance" }}
-{{- end }}
-{{- end -}}
-
 {{- define "etcd-warden.labels" -}}
 app.kubernetes.io/name: {{ if eq (include "etcd-warden.mode" .) "sidecar" }}etcd{{ else }}etcd-warden{{ end }}
 app.kubernetes.io/instance: {{ .Release.Name }}

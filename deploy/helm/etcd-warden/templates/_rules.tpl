@@ -16,7 +16,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the last run did not produce a complete backup'` }}
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the last run failed, in its backup or in the work after it'` }}
           description: {{ `'The pod status shows the cause: kubectl get pods -n {{ $labels.namespace }} -o custom-columns=NAME:.metadata.name,REASON:.status.containerStatuses[*].state.terminated.message'` }}
       - alert: EtcdWardenJobNotStarted
         expr: time() - kube_cronjob_next_schedule_time{{ $jobs }} > 3600
@@ -48,7 +48,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the newest complete backup is {{ $value | humanizeDuration }} old'` }}
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: no run has succeeded for {{ $value | humanizeDuration }}, so the newest backup may be that old'` }}
           description: {{ `'Check the results of the last runs: kubectl get jobs,pods -n {{ $labels.namespace }}'` }}
       - alert: EtcdWardenJobGone
         expr: |-

@@ -3,6 +3,14 @@ kind: ConfigMap
 metadata:
   name: {{ include "etcd-warden.name" . }}
   labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- with include "etcd-warden.unusedValues" . | fromYaml }}
+  annotations:
+    # WARNING: these values have no effect. The chart's notes say so too, but `helm template` and Argo CD do not show them.
+    etcd-warden/unused-values: |
+      {{- range $path, $reason := . }}
+      {{ $path }}: {{ $reason }}
+      {{- end }}
+  {{- end }}
 data:
   config.yaml: |
     {{- include "etcd-warden.config" . | nindent 4 }}

@@ -1,25 +1,14 @@
 {{- if eq (include "etcd-warden.mode" .) "cronjob" }}
-{{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters }}
-{{- range $cluster, $options := $clusters }}
-{{- $backup := $options.backup | default dict }}
-{{- $isBackup := empty (include "etcd-warden.backupsOff" $options) }}
-{{- $work := $isBackup | ternary "backup" "maintenance" }}
-{{- if and (not $isBackup) (eq (toString ($options.maintenance).enabled) "false") }}
-{{- fail (printf "config.clusters.%s has neither backups nor maintenance enabled, so its CronJob would have nothing to do" $cluster) }}
-{{- end }}
-{{- $schedule := (get $options $work | default dict).schedule | default ($isBackup | ternary "0 * * * *" "*/10 * * * *") | toString }}
-{{- if ne (len (regexFindAll "\\S+" $schedule -1)) 5 }}
-{{- fail (printf "config.clusters.%s.%s.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $work $schedule) }}
-{{- end }}
+{{- range $job := include "etcd-warden.jobs" . | fromYamlArray }}
 ---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ include "etcd-warden.jobName" (list (include "etcd-warden.name" $) (gt (len $clusters) 1 | ternary $cluster "")) }}
+  name: {{ $job.name }}
   labels: {{ include "etcd-warden.labels" $ | nindent 4 }}
 spec:
-  schedule: {{ $schedule | quote }}
-  timeZone: {{ $backup.timeZone | default "UTC" }}
+  schedule: {{ $job.schedule | quote }}
+  timeZone: {{ $job.timeZone }}
   # Runs must never overlap.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: {{ $.Values.cronjob.startingDeadlineSeconds }}
@@ -36,7 +25,12 @@ spec:
             onPodConditions: [{ type: DisruptionTarget, status: 'True' }]
           # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
-            onExitCodes: { containerName: {{ $work }}, operator: In, values: [2, 12, 13, 14] }
+            onExitCodes: { containerName: {{ $job.work }}, operator: In, values: [2, 12, 13, 14] }
+          {{- if eq $job.work "backup" }}
+          # Maintenance, verification, copies or retention failed. A retry would repeat the backup, so they wait for the next run.
+          - action: FailJob
+            onExitCodes: { containerName: backup, operator: In, values: [16, 17, 18, 19] }
+          {{- end }}
       template:
         metadata:
           labels: {{ include "etcd-warden.podLabels" $ | nindent 12 }}
@@ -57,17 +51,12 @@ spec:
           tolerations: {{ toYaml . | nindent 12 }}
           {{- end }}
           containers:
-            - name: {{ $work }}
+            - name: {{ $job.work }}
               image: {{ include "etcd-warden.image" $ }}
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
               args:
-                {{- if $isBackup }}
-                - backup
-                - --prune
-                {{- else }}
-                - maintain
-                {{- end }}
-                - --cluster={{ $cluster }}
+                {{- toYaml $job.args | nindent 16 }}
+                - --cluster={{ $job.cluster }}
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log
               # This covers failures before the command starts its work.

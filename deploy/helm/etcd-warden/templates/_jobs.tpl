@@ -1,0 +1,67 @@
+{{- /*
+Takes the options of a cluster. Is not empty if its Jobs maintain etcd. With backups, they must be asked to: an upgrade must not start
+to compact a cluster, and tools such as Argo CD render every upgrade as an installation.
+*/ -}}
+{{- define "etcd-warden.wantsMaintenance" -}}
+{{- $enabled := toString (.maintenance).enabled -}}
+{{- $isAsked := or (eq $enabled "true") (include "etcd-warden.isOn" (.maintenance).schedule) (include "etcd-warden.backupsOff" .) -}}
+{{- if and $isAsked (ne $enabled "false") }}true{{ end -}}
+{{- end -}}
+
+{{- /* Is not empty unless the value is unset, false or `off`. */ -}}
+{{- define "etcd-warden.isOn" -}}
+{{- if and . (not (has (toString . | trim | lower) (list "off" "false"))) }}true{{ end -}}
+{{- end -}}
+
+{{- /* Is not empty if the value has the five fields that a CronJob needs. */ -}}
+{{- define "etcd-warden.isJobSchedule" -}}
+{{- if eq (len (regexFindAll "\\S+" (toString .) -1)) 5 }}true{{ end -}}
+{{- end -}}
+
+{{- /* Is not empty if the image has `run --once`. A pinned tag that shows no version may be an old image, whose backups must continue. */ -}}
+{{- define "etcd-warden.runsOnce" -}}
+{{- $tag := .Values.image.tag | default "" | toString -}}
+{{- $isRecent := or (eq $tag "") (regexMatch "^v?1\\.([2-9]|[1-9][0-9])([^0-9]|$)" $tag) -}}
+{{- if or $isRecent .Values.image.hasRunOnce }}true{{ end -}}
+{{- end -}}
+
+{{- /* Lists the CronJobs: `name`, `cluster`, `schedule`, `timeZone`, `args`, and as `work` either `backup` or `maintenance`. */ -}}
+{{- define "etcd-warden.jobs" -}}
+{{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
+{{- $release := include "etcd-warden.name" . -}}
+{{- $runsOnce := include "etcd-warden.runsOnce" . -}}
+{{- $jobs := list -}}
+{{- range $cluster, $options := $clusters -}}
+  {{- $isBackup := empty (include "etcd-warden.backupsOff" $options) -}}
+  {{- $maintains := include "etcd-warden.wantsMaintenance" $options -}}
+  {{- if not (or $isBackup $maintains) -}}
+  {{- fail (printf "config.clusters.%s has neither backups nor maintenance enabled, so its CronJob would have nothing to do" $cluster) -}}
+  {{- end -}}
+
+  {{- $work := $isBackup | ternary "backup" "maintenance" -}}
+  {{- $schedule := (get $options $work | default dict).schedule -}}
+  {{- if kindIs "invalid" $schedule }}{{ $schedule = "" }}{{ end -}}
+  {{- /* YAML reads an unquoted `off` as false, which must not select the default. */ -}}
+  {{- $schedule = toString $schedule | default ($isBackup | ternary "0 * * * *" "*/10 * * * *") -}}
+  {{- if not (include "etcd-warden.isJobSchedule" $schedule) -}}
+  {{- fail (printf "config.clusters.%s.%s.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $work $schedule) -}}
+  {{- end -}}
+
+  {{- $args := list "run" "--once" -}}
+  {{- if not $runsOnce }}{{ $args = $isBackup | ternary (list "backup" "--prune") (list "maintain") }}{{ end -}}
+  {{- $suffix := gt (len $clusters) 1 | ternary $cluster "" -}}
+  {{- $shared := dict "cluster" $cluster "timeZone" (($options.backup).timeZone | default "UTC") -}}
+  {{- $name := include "etcd-warden.jobName" (list $release $suffix) -}}
+  {{- $jobs = append $jobs (merge (dict "name" $name "work" $work "schedule" $schedule "args" $args) $shared) -}}
+
+  {{- /* A CronJob has one schedule, so the rounds between two backups need another. */ -}}
+  {{- $rounds := toString ($options.maintenance).schedule -}}
+  {{- if and $runsOnce $maintains (include "etcd-warden.isJobSchedule" $rounds) (ne $rounds $schedule) -}}
+    {{- $suffix = list $suffix "maintenance" | compact | join "-" -}}
+    {{- if and (gt (len $clusters) 1) (hasKey $clusters $suffix) }}{{ $suffix = print $suffix "-" (sha256sum $cluster | trunc 4) }}{{ end -}}
+    {{- $name = include "etcd-warden.jobName" (list $release $suffix) -}}
+    {{- $jobs = append $jobs (merge (dict "name" $name "work" "maintenance" "schedule" $rounds "args" (list "maintain")) $shared) -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $jobs -}}
+{{- end -}}

@@ -1,0 +1,146 @@
+// @programs helm
+/** Each value that a user sets has an effect, or the chart says that it has none. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
+import { valuesOf } from '../../../tools/kubernetes/chart.ts';
+import { program } from '../../../tools/programs.ts';
+import { CHART, type Manifest, podTemplateOf, render } from '../../support/kubernetes/kube-chart.ts';
+import { run } from '../../support/processes.ts';
+
+type Values = Record<string, unknown>;
+
+const MAIN = 'config.clusters.main';
+const BASE = { 'config.stores.offsite': { type: 's3', bucket: 'etcd-backups' }, [`${MAIN}.endpoints`]: ['https://10.0.0.1:2379'] };
+
+/** @param settings by dotted path, as for `--set` */
+function valuesWith(settings: Values): Values {
+  const values: Values = {};
+  for (const [path, value] of Object.entries({ ...BASE, ...settings })) {
+    const keys = path.split('.');
+    const parent = keys.slice(0, -1).reduce((node, key) => (node[key] ??= {}) as Values, values);
+    parent[keys.at(-1)!] = value;
+  }
+  return values;
+}
+
+async function install(settings: Values): Promise<{ manifests: Manifest[]; unused: string[]; config: unknown }> {
+  const { manifests } = await render(valuesWith(settings));
+  const { metadata, data } = manifests.find(({ kind }) => kind === 'ConfigMap')!;
+  const warnings = metadata.annotations?.['etcd-warden/unused-values'] ?? '';
+  return { manifests, unused: warnings.match(/^[^:\n]+/gm) ?? [], config: parse(data!['config.yaml']!) };
+}
+
+function readNotes(settings: Values): Promise<string> {
+  const args = ['install', 'backups', CHART, '--dry-run=client', '--values=-'];
+  return run(program('helm'), args, { input: JSON.stringify(valuesWith(settings)) }).then((text) => text.split('NOTES:')[1]!);
+}
+
+function jobsOf(manifests: readonly Manifest[]): string[] {
+  return manifests
+    .filter(({ kind }) => kind === 'CronJob')
+    .map((job) => {
+      const args = podTemplateOf(job)!.spec.containers[0]!.args!.filter((arg) => !arg.includes('='));
+      return `${job.metadata.name}, ${String(job.spec!['schedule'])}, ${args.join(' ')}`;
+    });
+}
+
+describe('maintenance in cronjob mode', () => {
+  const HOURLY = 'etcd-warden, 0 * * * *, run --once';
+
+  test.each([
+    {},
+    { [`${MAIN}.maintenance.quota`]: '8GiB' },
+    { [`${MAIN}.maintenance.schedule`]: 'Off' },
+    { 'clusterDefaults.maintenance': { enabled: true, schedule: '5 * * * *' }, [`${MAIN}.maintenance.enabled`]: false },
+  ])('stays off in a release that has not asked for it: %j', async (settings) => {
+    const { manifests, config } = await install(settings);
+    expect(jobsOf(manifests)).toEqual([HOURLY]);
+    expect(config).toHaveProperty('clusters.main.maintenance.enabled', false);
+  });
+
+  test('is turned on by the flag in the notes', async () => {
+    const [, path = ''] = /--set (\S+)=true/.exec(await readNotes({})) ?? [];
+    const { manifests, config } = await install({ [path]: true });
+    expect(jobsOf(manifests)).toEqual([HOURLY]);
+    expect(config).toHaveProperty('clusters.main.maintenance.enabled', true);
+    expect(await readNotes({ [path]: true })).not.toContain('is off');
+  });
+
+  test.each([
+    ['*/5 * * * *', [HOURLY, 'etcd-warden-maintenance, */5 * * * *, maintain']],
+    ['0 * * * *', [HOURLY]],
+  ])('runs on the schedule %s', async (schedule, jobs) => {
+    const { manifests, config, unused } = await install({ 'clusterDefaults.maintenance.schedule': schedule });
+    expect(jobsOf(manifests)).toEqual(jobs);
+    expect(config).toHaveProperty('clusters.main.maintenance', { schedule });
+    expect(unused).toEqual([]);
+  });
+
+  test('does not take the name of the CronJob of another cluster', async () => {
+    const { manifests } = await install({ [`${MAIN}.maintenance.schedule`]: '5 * * * *', [`${MAIN}-maintenance.endpoints`]: 'a:1' });
+    expect(new Set(jobsOf(manifests).map((job) => job.split(',')[0])).size).toBe(3);
+  });
+
+  test.each([
+    [{ tag: '1.1.0' }, 'backup --prune'],
+    [{ tag: 'stable' }, 'backup --prune'],
+    [{ tag: 'stable', hasRunOnce: true }, 'run --once'],
+    [{ tag: 'v1.2.0@sha256:00' }, 'run --once'],
+    [{ tag: '1.10.1' }, 'run --once'],
+  ])('never breaks the backups of the pinned image %j', async (image, command) => {
+    const { manifests, unused } = await install({ image, [`${MAIN}.maintenance.enabled`]: true });
+    expect(jobsOf(manifests)).toEqual([`etcd-warden, 0 * * * *, ${command}`]);
+    expect(unused).toEqual(command === 'run --once' ? [] : [`${MAIN}.maintenance.enabled`]);
+  });
+});
+
+describe('values without an effect', () => {
+  const SPECIAL_VALUES: Values = { 'controlPlane.platform': 'k3s', 'controlPlane.encryptionConfig': '/srv/keys/enc.yaml' };
+  const chartValues = valuesOf(readFileSync(join(CHART, 'values.yaml'), 'utf8')).filter(
+    ({ path }) => !['mode', 'config', 'clusterDefaults'].includes(path),
+  );
+
+  function otherValue(usual: unknown): unknown {
+    if (typeof usual === 'boolean') return !usual;
+    if (typeof usual === 'number') return usual + 2;
+    if (typeof usual === 'string') return 'other';
+    return Array.isArray(usual) ? [{ name: 'other' }] : { other: 'other' };
+  }
+
+  test.each(['cronjob', 'deployment', 'sidecar', 'control-plane'])(
+    'in %s mode, every chart value changes the manifests, is reported, or is refused',
+    async (mode) => {
+      const base = { mode, 'image.tag': 'pinned' };
+      const usual = await install(base);
+      expect(usual.unused).toEqual([]);
+      for (const { path, default: value } of chartValues) {
+        const changed = await install({ ...base, [path]: SPECIAL_VALUES[path] ?? otherValue(value) }).catch(String);
+        if (typeof changed === 'string') expect(changed).toContain(`: ${path.replace(/\.enabled$/, '')}`);
+        else if (changed.unused.length > 0) expect(changed.unused).toEqual([expect.stringContaining(path)]);
+        else expect(changed.manifests, path).not.toEqual(usual.manifests);
+      }
+    },
+  );
+
+  test.each<[Values, Values]>([
+    [{}, { 'config.watch': true, 'config.api.listen': ':1', 'clusterDefaults.changes.keep': '7d', [`${MAIN}.backup.retries`]: 0 }],
+    [{ [`${MAIN}.doctor.schedule`]: 'off' }, { [`${MAIN}.drill.schedule`]: '0 4 * * *', [`${MAIN}.maintenance.keep`]: '2h' }],
+    [{}, { [`${MAIN}.maintenance.schedule`]: '*/30 * * * * *' }],
+    [{ [`${MAIN}.backup.enabled`]: false }, { [`${MAIN}.backup.schedule`]: '5 * * * *' }],
+    [{ 'networkPolicy.enabled': true }, { 'networkPolicy.metricsFrom': [{}], 'networkPolicy.etcdFrom': [{}] }],
+    [{ 'serviceAccount.name': 'own' }, { 'serviceAccount.annotations.role': 'backups' }],
+    [{ mode: 'control-plane' }, { 'clusterDefaults.member': 'follower', 'etcdTls.existingSecret': 'tls', [`${MAIN}.drill.sample`]: 5 }],
+    [{ mode: 'deployment', 'drill.image': 'etcd', 'drill.space': '4Gi', 'resources.limits.cpu': 1 }, { 'drill.memory': '8Gi' }],
+    [{ mode: 'sidecar', 'config.watch': true, 'clusterDefaults.changes.keep': '7d' }, {}],
+    [{ 'clusterDefaults.maintenance.keep': '2h', 'config.clusters.second': { endpoints: 'a:1', maintenance: { enabled: true } } }, {}],
+  ])('with %j, exactly %j is reported', async (used, ignored) => {
+    const { unused } = await install({ ...used, ...ignored });
+    expect(unused).toEqual(Object.keys(ignored).toSorted());
+  });
+
+  test('are in the notes, with the reason', async () => {
+    expect(await readNotes({ 'sidecar.replicas': 5 })).toMatch(/WARNING.*\n\n {2}sidecar\.replicas: it needs mode=sidecar/);
+  });
+});
