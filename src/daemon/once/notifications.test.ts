@@ -1,0 +1,43 @@
+import { describe, expect, test } from 'vitest';
+import { messageFor } from '../../notify/payloads.ts';
+import type { Condition } from '../../notify/types.ts';
+import { planNotices, withFailedParts } from './notifications.ts';
+
+const HOUR_MS = 3_600_000;
+const problem: Condition = { cluster: 'main', code: 'backup-failed', severity: 'warning', text: 'the store is down' };
+const facts = { cluster: 'main', receiver: 'slack', conditions: [problem], before: [], nowMs: HOUR_MS, repeatMs: 24 * HOUR_MS } as const;
+const { after: before } = planNotices(facts);
+
+describe('a problem that an earlier run has sent', () => {
+  test('is repeated only after notify.repeat, with the time at which it began', () => {
+    expect(planNotices({ ...facts, before, nowMs: 24 * HOUR_MS })).toEqual({ due: [], after: before });
+    expect(planNotices({ ...facts, before, nowMs: 25 * HOUR_MS }).due).toEqual([{ ...problem, sinceMs: HOUR_MS, resolved: false }]);
+  });
+
+  test('is repeated at once if it has become critical, or if the clock of that run was ahead', () => {
+    expect(planNotices({ ...facts, before, conditions: [{ ...problem, severity: 'critical' }] }).due).toHaveLength(1);
+    expect(planNotices({ ...facts, before, nowMs: 0 }).due).toHaveLength(1);
+  });
+
+  test('is resolved once', () => {
+    expect(planNotices({ ...facts, before, conditions: [] })).toMatchObject({ due: [{ code: problem.code, resolved: true }], after: [] });
+  });
+
+  test('keeps firing in Alertmanager until the next run', () => {
+    const notices = planNotices({ ...facts, before, receiver: 'alertmanager' }).due.map((notice) => ({ ...notice, ttlMs: 2 * HOUR_MS }));
+    const { body } = messageFor('alertmanager', notices, { url: 'http://alertmanager:9093', secret: undefined, nowMs: HOUR_MS });
+    expect(body).toMatchObject([{ endsAt: '1970-01-01T03:00:00.000Z' }]);
+  });
+});
+
+test('a failed part is notified unless a finding already reports it', () => {
+  const conditions = withFailedParts(
+    'main',
+    [problem],
+    [
+      { part: 'backup', outcome: 'failed', code: 'store-unavailable', messages: ['again'] },
+      { part: 'retention', outcome: 'failed', code: 'retention-failed', messages: ['access denied'] },
+    ],
+  );
+  expect(conditions).toEqual([problem, { cluster: 'main', code: 'retention-failed', severity: 'warning', text: 'access denied' }]);
+});

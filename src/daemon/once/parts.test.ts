@@ -1,0 +1,53 @@
+import { expect, test } from 'vitest';
+import type { ClusterConfig } from '../../config/types.ts';
+import { WardenError } from '../../errors.ts';
+import type { JobKind } from '../jobs/registry.ts';
+import { JobResults } from './job-results.ts';
+import { exitCodeOf, type Part, partsOf } from './parts.ts';
+
+type Ended = Partial<Record<JobKind, unknown>>;
+
+const cluster = { backup: { enabled: true }, maintenance: { enabled: true }, verify: { schedule: { cron: '0 3 * * *' } } } as ClusterConfig;
+const complete = { id: 'new', revision: '7', storedBytes: 100, stores: [{ store: 'disk', outcome: 'stored' }] };
+const partial = { ...complete, stores: [...complete.stores, { store: 'bucket', outcome: 'failed' }] };
+const crash = new WardenError('job-crashed', 'the process was killed');
+
+function refusedBy(rule: string, { noSpace = false } = {}): object {
+  return { outcome: 'refused', actions: [], plan: { noSpace, refusals: [{ rule, message: 'no' }] } };
+}
+
+async function partsAfter(ended: Ended, unaccepted?: { lineage: string; clusterId: string }): Promise<Part[]> {
+  const jobs = new JobResults();
+  for (const [kind, result] of Object.entries({ backup: complete, ...ended })) await jobs.collect(kind as JobKind, Promise.resolve(result));
+  return partsOf(cluster, jobs, { unaccepted });
+}
+
+test.each<[string, number, Ended]>([
+  ['maintenance that waits for its window', 0, { maintain: refusedBy('outside-window') }],
+  ['a partial backup that a copy completed', 0, { backup: partial, copy: [{ id: 'new', to: 'bucket', outcome: 'copied' }] }],
+  ['a backup that was pruned during its verification', 0, { verify: [{ outcome: 'inconclusive' }] }],
+  ['a failed backup, whatever else failed', 11, { backup: new WardenError('locked', 'busy'), maintain: crash }],
+  ['a partial backup', 3, { backup: partial, copy: [{ id: 'old', to: 'bucket', outcome: 'copied' }] }],
+  ['a suspect backup', 13, { backup: { ...partial, suspect: 'the hashes differ' } }],
+  ['a member that is down', 16, { maintain: refusedBy('member-down'), prune: crash }],
+  ['any refusal under NOSPACE', 16, { maintain: refusedBy('nothing-to-gain', { noSpace: true }) }],
+  ['a round without the lock', 16, { maintain: new WardenError('locked', 'busy') }],
+  ['a failed step', 16, { maintain: { outcome: 'failed', failure: { message: 'the member exited' } } }],
+  ['a damaged copy', 17, { verify: [{ outcome: 'failed' }] }],
+  ['damaged host files', 17, { verify: [{ outcome: 'ok', files: { outcome: 'failed' } }] }],
+  ['an unreadable copy', 17, { verify: [{ outcome: 'inconclusive', code: 'store-unavailable' }] }],
+  ['a crashed verification', 17, { verify: crash }],
+  ['a failed copy', 18, { copy: [{ outcome: 'failed', error: { message: 'access denied' } }] }],
+  ['a store that cannot be listed', 18, { survey: { stores: [{ error: { message: 'access denied' } }] } }],
+  ['a backup that cannot be removed', 19, { prune: { skipped: [], lines: [{ outcome: 'failed' }] } }],
+])('after %s, the exit code is %i', async (_, exitCode, ended) => {
+  expect(exitCodeOf(await partsAfter(ended))).toBe(exitCode);
+});
+
+test('a backup of another history fails the run until an operator accepts it', async () => {
+  expect(exitCodeOf(await partsAfter({}, { lineage: 'other', clusterId: '1' }))).toBe(14);
+});
+
+test('the failed backup of one cluster outranks the failed maintenance of another', async () => {
+  expect(exitCodeOf([...(await partsAfter({ maintain: crash })), ...(await partsAfter({ backup: partial }))])).toBe(3);
+});
