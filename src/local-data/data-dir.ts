@@ -7,7 +7,7 @@ import { command } from '../util/quote.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
-import { findDamage } from './damage.ts';
+import { type Damage, findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { findProcessUsing } from './in-use.ts';
 import { mountIn, readMounts } from './mounts.ts';
@@ -33,6 +33,8 @@ export interface DataState extends DataPaths {
   /** The process that uses the data, such as `process 123 (etcd) has .../db open`. */
   readonly usedBy: string | undefined;
   readonly damage: readonly string[];
+  /** The kind of the first damage. */
+  readonly damageCode?: Damage['code'] | undefined;
 }
 
 /** Inspection reads only a few pages, even of a large database. */
@@ -91,7 +93,8 @@ async function inspectOnce({ dataDir, walDir }: DataPaths, signal: AbortSignal):
     // Read the identity last. It fails if the data was moved away, which would otherwise look like damage.
     identity: present ? await readOldestWalIdentity(walDirectory, wal) : undefined,
     usedBy,
-    damage,
+    damage: damage.map(({ message }) => message),
+    damageCode: damage[0]?.code,
   };
 }
 

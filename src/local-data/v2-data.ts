@@ -2,22 +2,73 @@
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { withFile } from '../archive/file-access.ts';
+import { readBytes, readFields, readUint64, skipValue } from '../mvcc/protobuf.ts';
+import { indexInName } from './damage.ts';
 import { type DataPaths, walDirectoryOf } from './data-dir.ts';
+import { ENTRY, readLogFile } from './wal.ts';
 
 /** The keys of clients are below /1, and the members below /0. A .snap file has the tree as JSON. */
 const IN_SNAPSHOT = /"Path":"\/1\//;
 /** A v2 request has its method in field 2, and its path in field 3 (etcdserverpb.Request). */
 const IN_WAL = new RegExp(`${String.fromCharCode(0x12)}(?:.PUT|.POST)${String.fromCharCode(0x1a)}.{1,2}/1/`, 's');
-const OVERLAP = 16;
+/** etcd 3.6 also rejects the users and roles below /2. Its check does not see names that start with an underscore. */
+const REJECTED_IN_SNAPSHOT = /"Path":"\/(?:1|2\/(?:users|roles))\/[^_]/;
+/** The methods of v2 requests, as field 2 after the ID. The only ones that etcd 3.6 accepts are PUTs below /0. */
+const REJECTED_REQUEST = new RegExp(
+  `^${String.fromCharCode(0x08)}.{1,10}?${String.fromCharCode(0x12)}.(?:POST|DELETE|QGET|SYNC|PUT(?!..\\/0\\/))`,
+  's',
+);
+const REQUEST_HEAD_BYTES = 32;
+const OVERLAP = 32;
 
 /** Also true if clients have deleted all of it since etcd's last snapshot. */
 export async function hasV2Data(paths: DataPaths, signal: AbortSignal): Promise<boolean> {
-  const list = async (directory: string, suffix: string): Promise<string[]> =>
-    (await readdir(directory).catch((): string[] => [])).toSorted().flatMap((name) => (name.endsWith(suffix) ? join(directory, name) : []));
+  const list = (directory: string, suffix: string): Promise<string[]> => listFiles(directory, suffix).catch(() => []);
   const snapshot = (await list(join(paths.dataDir, 'member', 'snap'), '.snap')).at(-1);
   if (snapshot !== undefined && (await contains(snapshot, IN_SNAPSHOT, signal))) return true;
   for (const path of await list(walDirectoryOf(paths), '.wal')) if (await contains(path, IN_WAL, signal)) return true;
   return false;
+}
+
+/** `keys` are in the newest raft snapshot, and `requests` are in the WAL after it. */
+export type V2Leftovers = 'keys' | 'requests' | 'none';
+
+/**
+ * Finds what would keep etcd 3.6 from starting on these files.
+ * @throws if this user cannot read them
+ */
+export async function findV2Leftovers(paths: DataPaths, signal: AbortSignal): Promise<V2Leftovers> {
+  const snapshot = (await listFiles(join(paths.dataDir, 'member', 'snap'), '.snap')).at(-1);
+  if (snapshot !== undefined && (await contains(snapshot, REJECTED_IN_SNAPSHOT, signal))) return 'keys';
+  const snapshotIndex = indexInName(snapshot ?? '');
+  const wal = await listFiles(walDirectoryOf(paths), '.wal');
+  const first = wal.findLastIndex((path) => indexInName(path) <= snapshotIndex);
+  let hasRequest = false;
+  for (const path of wal.slice(Math.max(0, first)))
+    await withFile(path, (file) =>
+      readLogFile(file, { before: undefined, isLast: true, signal }, ({ type, data }) => {
+        if (type === ENTRY && isRejectedEntry(data, snapshotIndex)) hasRequest = true;
+      }),
+    );
+  return hasRequest ? 'requests' : 'none';
+}
+
+/** A raftpb.Entry has its index in field 3, and the request in field 4. */
+function isRejectedEntry(entry: Buffer, snapshotIndex: bigint): boolean {
+  let index = 0n;
+  let request = '';
+  readFields({ bytes: entry, at: 0, what: 'a raft entry' }, (field, tag, cursor) => {
+    if (field === 3) index = readUint64(cursor);
+    else if (field === 4) request = readBytes(cursor).toString('latin1', 0, REQUEST_HEAD_BYTES);
+    else skipValue(cursor, tag);
+  });
+  return index > snapshotIndex && REJECTED_REQUEST.test(request);
+}
+
+async function listFiles(directory: string, suffix: string): Promise<string[]> {
+  const names = (await readdir(directory)).filter((name) => name.endsWith(suffix));
+  return names.toSorted().map((name) => join(directory, name));
 }
 
 /** This also reads past damaged records. A running etcd may delete the file. */

@@ -28,7 +28,7 @@ export const quorumSteps: Adviser = ({ measured, summary = measured, isCutOff },
   const voters = votersOf(view).toSorted(byName);
   const missing = voters.filter((member) => member.started && !member.reachable && !isUnknown(member, view));
   const running = voters.filter(({ reachable, presence }) => reachable || presence === 'connected').length;
-  if (running >= majority(voters.length)) return [disagreementStep(facts)];
+  if (running >= majority(voters.length)) return [disagreementStep(voters, facts)];
   const steps = missing.map((member) => (strayOf(member, view) === undefined ? startStep(member, facts) : strayStep(member)));
   return [...steps, ...restoreSteps(facts)];
 };
@@ -76,14 +76,20 @@ function unreachableEndpointsStep({ silent }: ClusterView): Step {
   };
 }
 
-function disagreementStep({ etcdctl }: AdviceFacts): Step {
+function disagreementStep(voters: readonly Member[], { etcdctl }: AdviceFacts): Step {
   return {
     title: 'repair the network between the members',
     why: 'a majority of the members is running, but they do not agree on a leader',
     commands: [etcdctl(undefined, 'endpoint', 'status', '--write-out=table')],
     answer: 'the leader and the term that each member reports',
+    notes: [peerPortsNote(voters)],
     decision: true,
   };
+}
+
+function peerPortsNote(members: readonly Member[]): string {
+  const urls = members.flatMap(({ peerUrls }) => peerUrls).toSorted();
+  return `the members must reach each other's peer ports: ${urls.join(', ')}. \`etcd-warden doctor\` on the host of a member checks that`;
 }
 
 /** A member cannot be replaced without quorum. */
@@ -123,7 +129,7 @@ export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
     });
 };
 
-function excludedStep(member: Member, { host, warden }: AdviceFacts): Step {
+function excludedStep(member: Member, { host, warden, view }: AdviceFacts): Step {
   const label = labelOf(member);
   const log = logCommand(host);
   return {
@@ -131,6 +137,7 @@ function excludedStep(member: Member, { host, warden }: AdviceFacts): Step {
     why: `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'the request timed out'}`,
     where: locationOf(member),
     commands: log === undefined ? [] : [`${log} | ${warden('doctor', '--log', '-')}`],
+    notes: [peerPortsNote(view?.members ?? [member])],
     decision: true,
   };
 }

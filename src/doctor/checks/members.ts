@@ -9,6 +9,9 @@ import { respondingText } from '../members/presence.ts';
 import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
 import { findLocalMembers, type LocalMembers } from '../local-members.ts';
 import { restartHazards } from '../members/next-restart.ts';
+import { peerPortConditions } from '../members/peer-ports.ts';
+import { findClosedPeerPorts } from '../members/peer-probe.ts';
+import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';
@@ -18,9 +21,12 @@ export const members: Check = {
   name: 'members',
   async run(checkContext) {
     const { view, by, state, context, samples, succession, cluster } = checkContext;
-    const all = conditionsOf(view, {
-      samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])),
-    });
+    const local = await findLocalMembers(cluster, view, context.signal);
+    const closedPorts = await findClosedPeerPorts(view, local, context.signal);
+    const all = [
+      ...conditionsOf(view, { samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])) }),
+      ...peerPortConditions(view, closedPorts, commandBuildersOf(checkContext).etcdctl),
+    ];
     const nowMs = context.now().getTime();
     const since = firstSeenOf(all, parseFirstSeen(state.learned.members?.value), nowMs);
     if (by === 'schedule') state.learned.members = { backup: '', value: since };
@@ -31,7 +37,6 @@ export const members: Check = {
       ),
     );
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
-    const local = await findLocalMembers(cluster, view, context.signal);
     const measured = [measuredOf(view), ...unreadSettingsText(view, local)].join('; ');
     return reportOf('members', { measured, findings: [...recoveries, ...findings, ...restartHazards(local)], gaps: gapsOf(view) });
   },

@@ -1,4 +1,6 @@
 /** Decides why the member of this host does not respond. Each rule names one cause, and the first that applies wins. Pure. */
+import { etcdctl } from '../../etcd/client/etcdctl.ts';
+import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { FaultCode, StartCause } from '../../etcd/log/faults.ts';
 import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
 import type { StartObstacle, StartObstacleCode } from '../../platform/start/types.ts';
@@ -8,9 +10,21 @@ import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts
 import { command } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { restartHazards } from '../members/next-restart.ts';
+import { firewallStep, laterUpdateStep, memberUpdateStep, PEER_CODES } from '../members/peer-steps.ts';
 import type { Finding } from '../types.ts';
-import { areHostsGone, lacksQuorum, manualStep, peerSteps, peerText, recoverStep, remedyStep, RUN_AGAIN, startStep } from './fixes.ts';
-import type { Cause, HostFacts } from './types.ts';
+import {
+  areHostsGone,
+  haveHostsMoved,
+  lacksQuorum,
+  manualStep,
+  peerSteps,
+  peerText,
+  recoverStep,
+  remedyStep,
+  RUN_AGAIN,
+  startStep,
+} from './fixes.ts';
+import type { Cause, HostFacts, Peer, Peers } from './types.ts';
 
 interface Found {
   readonly code: FindingCode;
@@ -32,15 +46,36 @@ export function causeOf(facts: HostFacts): Cause | undefined {
   const isUnseen =
     (port !== 'closed' && !isPortTaken && instance.pid === undefined) || (instance.platform === 'kubeadm' && pod === undefined);
   if (process === undefined && isUnseen) return undefined;
-  // A member that has lost its quorum still accepts connections, but cannot check a password.
-  const arePeersKnown = peers.others.every(({ state }) => ['running', 'stopped', 'unreachable'].includes(state));
-  const rules = process === undefined ? STOPPED_RULES : port === 'responds' ? (arePeersKnown ? [waiting] : []) : RUNNING_RULES;
+  const rules = process === undefined ? STOPPED_RULES : port === 'responds' ? respondingRules(peers) : RUNNING_RULES;
   const [found] = rules.flatMap((rule) => rule(facts) ?? []);
   if (found === undefined) return undefined;
   const { code, message, starts, isDataGone = false } = found;
-  const steps = [...found.steps, ...(starts === undefined ? [] : startSteps(facts, starts === true ? startStep(facts) : starts))];
+  const fixes = [...found.steps, ...(starts === undefined ? [] : startSteps(facts, starts === true ? startStep(facts) : starts))];
+  const steps = PEER_CODES.has(code) ? fixes : withPeerFixes(fixes, facts);
   const evidence = [...peers.others.map(peerText), ...(peers.haveQuorum ? ['the other members have a quorum'] : [])];
-  return { code, message, fix: stepLine(steps[0]!), gone: { data: isDataGone, members: areHostsGone(peers) }, evidence, steps };
+  return { code, message, fix: stepLine(fixes[0]!), gone: { data: isDataGone, members: areHostsGone(peers) }, evidence, steps };
+}
+
+/** A member that has lost its quorum still accepts connections, but cannot check a password. */
+function respondingRules(peers: Peers): readonly Rule[] {
+  const arePeersKnown = peers.others.every(({ state }) => ['running', 'stopped', 'unreachable'].includes(state));
+  const isCutOff = peers.isExcluded === true || reachesTooFew(peers);
+  return [...(isCutOff ? [moved, blocked] : []), ...(arePeersKnown ? [waiting] : [])];
+}
+
+function reachesTooFew(peers: Peers): boolean {
+  return lacksQuorum({ ...peers, haveQuorum: false });
+}
+
+function blockedOf({ others }: Peers): Peer[] {
+  return others.filter(({ state }) => state === 'blocked');
+}
+
+/** Whatever else is wrong, neither a start nor a replacement helps while the members cannot connect. */
+function withPeerFixes(fixes: readonly Step[], { peers, instance: { identity } }: HostFacts): Step[] {
+  const closed = reachesTooFew(peers) ? blockedOf(peers).map(({ url }) => url) : [];
+  const needsUpdate = identity !== undefined && peers.lostUrl !== undefined && !haveHostsMoved(peers);
+  return [...(closed.length > 0 ? [firewallStep(closed)] : []), ...fixes, ...(needsUpdate ? [laterUpdateStep(identity.memberId)] : [])];
 }
 
 /** A member that starts with force-new-cluster forms a cluster of its own, so no start is printed while it is set. */
@@ -194,10 +229,12 @@ const dataGone: Rule = (facts) => {
   }
   // The log may be about data that was replaced since.
   const isAboutThisData = exit?.followedBy === 'start' || (disk?.changedMs ?? 0) < (exit?.timeMs ?? Infinity) + 1_000;
-  if (exit !== undefined && DATA_FAULTS.has(exit.code) && isAboutThisData && disk?.data !== 'none')
+  // etcd blames its WAL for missing .snap files, and names no file if the WAL has no header.
+  const doFilesSayMore = disk?.damageCode === 'snapshot-missing' || disk?.damageCode === 'wal-damaged';
+  if (exit !== undefined && DATA_FAULTS.has(exit.code) && isAboutThisData && disk?.data !== 'none' && !doFilesSayMore)
     return gone(exit.code, `${FINDINGS[exit.code].title}: ${instance.label} exits with "${exit.text}"`);
   const [damage] = disk?.damage ?? [];
-  const code = disk?.identity?.kind === 'known' ? 'database-damaged' : 'wal-damaged';
+  const code = disk?.damageCode ?? 'database-damaged';
   return damage === undefined ? undefined : gone(code, `the data of ${instance.label} is damaged: ${damage}`);
 };
 
@@ -287,6 +324,31 @@ const cutOffByTls: Rule = ({ instance: { label, effective }, peers, log }) => {
   return { code: 'peer-tls-failed', message, steps: [remedyStep(FINDINGS['peer-tls-failed'].act)], starts: true };
 };
 
+const moved: Rule = ({ instance: { label, identity, effective }, peers }) => {
+  const { lostUrl, quorumAccess } = peers;
+  if (haveHostsMoved(peers)) {
+    const old = [lostUrl ?? [], peers.others.filter(({ state }) => state === 'moved').map(({ url }) => url)].flat();
+    const message = `${label} runs, but finds no quorum: the member list still has the old ${old.length === 1 ? 'address' : 'addresses'} ${old.join(', ')}`;
+    return { code: 'peer-url-stale', message, steps: peerSteps(peers) };
+  }
+  if (lostUrl === undefined || identity === undefined || quorumAccess === undefined) return undefined;
+  const message = `${label} runs, but its peer URL in the member list, ${lostUrl}, no longer leads to it`;
+  const hasNewUrl = !effective.peerUrls.includes(lostUrl) && !areLocal(effective.peerUrls);
+  const steps = hasNewUrl
+    ? [memberUpdateStep(identity.memberId, effective.peerUrls, (...args) => etcdctl(quorumAccess, ...args))]
+    : [manualStep('correct the URLs in its settings, and restart etcd'), laterUpdateStep(identity.memberId)];
+  return { code: 'peer-url-stale', message, steps };
+};
+
+const blocked: Rule = ({ instance: { label }, peers }) => {
+  const closed = blockedOf(peers);
+  if (closed.length === 0) return undefined;
+  const names = closed.map(({ name, url }) => `${name} (${url})`).join(', ');
+  const message = `${label} runs, but cannot reach the peer port of ${names}, although the client port can be reached`;
+  const steps = [firewallStep(closed.map(({ url }) => url)), ...(lacksQuorum(peers) ? peerSteps(peers) : [])];
+  return { code: 'peer-port-unreachable', message, steps };
+};
+
 const waiting: Rule = ({ instance: { label }, peers }) => {
   if (!lacksQuorum(peers)) return undefined;
   const missing = peers.others.filter(({ state }) => state !== 'running').map(({ name }) => name);
@@ -294,17 +356,20 @@ const waiting: Rule = ({ instance: { label }, peers }) => {
   return { code: 'waiting-for-peers', message, steps: peerSteps(peers) };
 };
 
-const unresponsive: Rule = ({ instance: { label }, process, port, peers }) => {
+const unresponsive: Rule = ({ instance: { label, effective }, process, port, peers }) => {
   // It may listen in a network of its own, or on a socket file.
   if (port !== 'silent') return undefined;
   const { ageMs } = process!;
   const message = `${label} has run for ${formatDurationShort(ageMs)}, but serves no clients`;
   if (ageMs < STARTING_MS) return { code: 'etcd-unresponsive', message, steps: [manualStep('wait: etcd may still be starting')] };
-  const firewall = peers.others.length === 0 ? [] : [manualStep('check that the other members can reach the peer port of this host')];
+  const firewall =
+    peers.others.length === 0
+      ? []
+      : [manualStep(`check that the other members can reach the peer port of this host, ${effective.peerUrls.join(',')}`)];
   const defragmentation = manualStep('wait if a defragmentation blocks it');
   return { code: 'etcd-unresponsive', message, steps: [...firewall, defragmentation], starts: true };
 };
 
 /** What forbids a start comes first. A cause comes before its effects: a full disk also stops the kubelet. */
 const STOPPED_RULES = [held, superseded, diskHangs, obstructed, locked, tooOld, dataGone, unsupervised, exited, stopped];
-const RUNNING_RULES = [suspended, superseded, diskHangs, locked, obstructed, cutOffByTls, waiting, exited, unresponsive];
+const RUNNING_RULES = [suspended, superseded, diskHangs, locked, obstructed, cutOffByTls, moved, blocked, waiting, exited, unresponsive];

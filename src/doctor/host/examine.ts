@@ -3,7 +3,8 @@ import { successionsOf } from '../../catalog/history/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
-import type { ClusterView } from '../../etcd/types.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView, Member } from '../../etcd/types.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
@@ -13,9 +14,12 @@ import { statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
 import { findLocalMembers } from '../local-members.ts';
+import { PEER_CODES } from '../members/peer-steps.ts';
+import { isExcluded } from '../members/presence.ts';
 import type { Finding } from '../types.ts';
 import type { Diagnosis } from './diagnose.ts';
 import { manualStep, RUN_AGAIN } from './fixes.ts';
+import type { PeerOptions } from './peers.ts';
 import { findInJournal, findTrace } from './recoveries.ts';
 
 export interface HostReport {
@@ -35,19 +39,20 @@ const NO_MEMBERS = { instances: [], members: [] };
 const POD_GAP = "this pod cannot see the node's processes, units and logs: run `etcd-warden doctor` as root on the node";
 
 /**
- * While all members respond, this only looks for the directory of the recovery journals.
+ * While all members work, this only looks for the directory of the recovery journals.
  * @param view undefined if no member responds
  * @throws only when the signal aborts
  */
 export async function examineHost(
-  { endpoints, keyPrefix }: Pick<ClusterConfig, 'endpoints' | 'keyPrefix'>,
+  { endpoints, keyPrefix, user }: Pick<ClusterConfig, 'endpoints' | 'keyPrefix' | 'user'>,
   view: ClusterView | undefined,
   listBackups: () => Promise<Catalog | undefined> | undefined,
   signal: AbortSignal,
 ): Promise<HostReport> {
   const subject = { endpoints, view };
   const { open, unreadable } = await readOpenJournals();
-  const isComplete = view !== undefined && view.silent.length === 0 && view.members.every(({ reachable }) => reachable);
+  const isComplete =
+    view !== undefined && view.silent.length === 0 && view.members.every((member) => member.reachable && !isExcluded(member));
   const { instances: all, members: matched } =
     isComplete && unreadable.length === 0 ? NO_MEMBERS : await findLocalMembers(subject, view, signal);
   const members = matched.length > 0 ? matched.map(({ instance }) => instance) : await findMisconfigured(all, subject, signal);
@@ -67,29 +72,48 @@ export async function examineHost(
     if (statefulSetOfUrls(urls) !== undefined || !(await isAnyOnThisHost(urls, signal))) return reportOf([]);
     return isPod ? { causes: [], gaps: [POD_GAP] } : reportOf(all.length === 0 ? [await findUndefined(signal)] : []);
   }
-  // A learner cannot tell whether the voters are there, but their peer ports can.
-  const serving = view?.members.filter(({ reachable, learner }) => reachable && (view.quorum || !learner)) ?? [];
-  const responds = ({ effective }: EtcdInstance): boolean =>
-    serving.some(({ peerUrls }) => peerUrls.some((url) => effective.peerUrls.includes(url)));
-  const down = members.filter((instance) => !responds(instance));
-  if (down.length === 0) return reportOf([]);
-  const { diagnoseHost } = await import('./diagnose.ts');
   const readSuccessions = async () => {
     const catalog = await listBackups();
     return catalog && successionsOf(catalog);
   };
-  const diagnoses = await Promise.all(down.map((instance) => diagnoseHost(instance, signal, { keyPrefix, readSuccessions, view })));
-  const causes = diagnoses.map(
-    ({ cause }, index) =>
-      cause && {
-        code: cause.code,
-        subject: down[index]!.effective.name,
-        measured: cause.message,
-        evidence: cause.evidence,
-        steps: cause.steps,
-      },
+  const options = { keyPrefix, user, readSuccessions, view };
+  const examined = await Promise.all(members.map((instance) => examineMember(instance, options, signal)));
+  const reports = examined.filter((report) => report !== undefined);
+  return { causes: reports.flatMap(({ causes }) => causes), gaps: reports.flatMap(({ gaps }) => gaps), others: reports[0]?.others };
+}
+
+/** @returns undefined if the member works, or if the findings about the cluster explain why it does not */
+async function examineMember(instance: EtcdInstance, options: PeerOptions, signal: AbortSignal): Promise<HostReport | undefined> {
+  const state = await findMemberState(instance, options.view, signal);
+  if (state === 'responds') return undefined;
+  const { diagnoseHost } = await import('./diagnose.ts');
+  const { cause, gaps, others } = await diagnoseHost(instance, signal, options);
+  if (state === 'cut-off' && !PEER_CODES.has(cause?.code ?? '')) return undefined;
+  const subject = instance.effective.name;
+  const finding = cause && { code: cause.code, subject, measured: cause.message, evidence: cause.evidence, steps: cause.steps };
+  return { ...reportOf([finding]), gaps, others };
+}
+
+/** `cut-off`: it responds without a quorum, and stopped peers are not the obvious reason. */
+async function findMemberState(
+  { effective, identity }: EtcdInstance,
+  view: ClusterView | undefined,
+  signal: AbortSignal,
+): Promise<'down' | 'cut-off' | 'responds'> {
+  // A learner cannot tell whether the voters are there, but their peer ports can.
+  const serving = view?.members.filter(({ reachable, learner }) => reachable && (view.quorum || !learner)) ?? [];
+  const own = serving.find(
+    ({ id, name, peerUrls }) =>
+      peerUrls.some((url) => effective.peerUrls.includes(url)) || (hex(id) === identity?.memberId && name === effective.name),
   );
-  return { ...reportOf(causes), gaps: diagnoses.flatMap(({ gaps }) => gaps), others: diagnoses[0]!.others };
+  if (own === undefined) return 'down';
+  if (!isExcluded(own)) return 'responds';
+  const isAnotherHostUp = view?.members.some((other) => other !== own && other.started && !isAbsent(other)) === true;
+  return isAnotherHostUp || !(await isAnyOnThisHost(own.peerUrls, signal)) ? 'cut-off' : 'responds';
+}
+
+function isAbsent({ error }: Member): boolean {
+  return error?.connection === 'refused' || error?.connection === 'dropped';
 }
 
 function reportOf(found: readonly (Finding | undefined)[]): HostReport {

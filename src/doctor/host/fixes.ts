@@ -44,16 +44,17 @@ export function lacksQuorum({ others, haveQuorum }: Peers, withOwn = true): bool
 
 /** A host that refuses a connection is there, and may only need a start. */
 export function areHostsGone({ others, haveQuorum }: Pick<Peers, 'others' | 'haveQuorum'>): boolean {
-  return !haveQuorum && 1 + others.filter(({ state }) => state !== 'unreachable').length < majority(others.length + 1);
+  return !haveQuorum && 1 + others.filter(({ state }) => state !== 'unreachable' && state !== 'moved').length < majority(others.length + 1);
 }
 
 /** Leads to the other members that a quorum needs. `recover` is named only if their hosts do not respond. */
-export function peerSteps(peers: Pick<Peers, 'others' | 'haveQuorum'>): Step[] {
-  const missing = peers.others.filter(({ state }) => state !== 'running');
+export function peerSteps(peers: Pick<Peers, 'others' | 'haveQuorum' | 'lostUrl'>): Step[] {
+  if (haveHostsMoved(peers)) return movedSteps(peers);
+  const missing = peers.others.filter(({ state }) => state !== 'running' && state !== 'blocked');
   const off = missing.filter(({ state }) => state === 'unreachable').map(({ name }) => name);
-  const visit = ({ name, url }: Peer): Step => ({
+  const visit = ({ name, url, state, detail = url }: Peer): Step => ({
     title: 'find out why the other members do not take part',
-    where: memberLocation(name, hostOf(url)),
+    where: memberLocation(name, hostOf(state === 'moved' ? detail : url)),
     commands: ['etcd-warden doctor'],
   });
   const lost: Step = {
@@ -68,11 +69,37 @@ export function peerSteps(peers: Pick<Peers, 'others' | 'haveQuorum'>): Step[] {
   ];
 }
 
+/** Whether the quorum is lost with signs that the addresses have changed, rather than that hosts are off. */
+export function haveHostsMoved(peers: Pick<Peers, 'others' | 'haveQuorum' | 'lostUrl'>): boolean {
+  return areHostsGone(peers) && (peers.lostUrl !== undefined || peers.others.some(({ state }) => state === 'moved'));
+}
+
+/** etcd changes its member list only with a quorum, and finds a quorum only at the addresses in that list. */
+function movedSteps({ others, lostUrl }: Pick<Peers, 'others' | 'lostUrl'>): Step[] {
+  const absent = others.filter(({ state }) => state === 'unreachable' || state === 'moved');
+  const addresses = [
+    ...(lostUrl === undefined ? [] : [`this host ${hostOf(lostUrl)}`]),
+    ...absent.map(({ name, url }) => `${name} ${hostOf(url)}`),
+  ];
+  const moveBack = manualStep(
+    `if you can, run the members at their old addresses again: ${addresses.join(', ')}`,
+    'with a quorum, move one member at a time, with `etcdctl member update`',
+  );
+  const notes = [
+    'first correct the URLs in the settings of every host. With TLS, the certificates must name the new addresses',
+    'on each other host, run `etcd-warden recover --join` with the new address of this host. It stops etcd, prints a --survivor value, and waits',
+    `add those values here, so that the newest data is used, and --lost ${absent.map(({ name }) => name).join(',')} for the old addresses`,
+  ];
+  return [moveBack, { ...recoverStep('otherwise: recover the cluster at the new addresses'), notes, decision: true }];
+}
+
 export function peerText({ name, url, state, detail }: Peer): string {
   const texts = {
     running: 'runs',
     stopped: 'refuses connections: its host is up, and its etcd is not',
-    unreachable: 'does not respond: its host is off or cut off',
+    unreachable: 'does not respond: its host is off, cut off, or has another address',
+    blocked: 'is out of reach, although its host responds at the client port',
+    moved: `has moved to ${detail}`,
     hung: 'accepts connections, but does not respond',
     'tls-failed': `runs, but the connection fails: ${detail}`,
     foreign: `belongs to another cluster, ${detail}`,

@@ -21,7 +21,8 @@ import { runTool } from '../../platform/start/tools.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
-import { isHttp, type PeerOptions, probeHttp, probeOthers } from './peers.ts';
+import { isHttp } from './addresses.ts';
+import { type PeerOptions, probeHttp, probeOthers } from './peers.ts';
 import { findHold } from './recoveries.ts';
 import type { DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
 

@@ -3,18 +3,20 @@ import { asError } from '../../errors.ts';
 import { fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
 import { probePeers } from '../../etcd/cluster/address-probes.ts';
 import { probePort } from '../../etcd/cluster/port-state.ts';
+import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../../format/succession.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
-import { findLocalConnection } from '../../platform/instances/connection.ts';
+import { findLocalConnection, type LocalConnection } from '../../platform/instances/connection.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { valueOf } from '../../platform/settings.ts';
 import { type Sighting, sightMembers } from '../../succession/sightings.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
+import { isExcluded } from '../members/presence.ts';
+import { findLostUrl, isHttp, probeOtherSigns, type Voter, votersInSettings, withOtherSigns } from './addresses.ts';
 import type { Peer, Peers } from './types.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
@@ -22,10 +24,11 @@ const SIGHTING_TIMEOUT_MS = 4_000;
 const ANY_CONTENT = { push: () => undefined, end: () => true };
 
 type Tls = NonNullable<ClusterAccess['tls']>;
-type Voter = Pick<StoredMember, 'name' | 'peerUrls' | 'clientUrls'>;
 
 export interface PeerOptions {
   readonly keyPrefix: string;
+  /** The etcd user for printed commands. */
+  readonly user?: string | undefined;
   /** What members that respond have reported, with the configured credentials. */
   readonly view?: ClusterView | undefined;
   /** The successions in the stores. */
@@ -60,18 +63,22 @@ export async function probeOthers(
   const listed = known.filter(({ id, isLearner }) => !isLearner && hex(id) !== identity?.memberId);
   const isOther = ({ name, peerUrls }: Voter): boolean =>
     name !== effective.name && !peerUrls.some((url) => effective.peerUrls.includes(url));
-  const voters = (known.length > 0 ? listed : votersInSettings(effective))
+  const voters = (known.length > 0 ? listed : votersInSettings(instance))
     .filter((voter) => isOther(voter) && isHttp(voter.peerUrls[0]))
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const tls = await readPeerTls(effective);
-  const [responses, observations, sightings, inStores = []] = await Promise.all([
+  const { connection } = await findLocalConnection(instance);
+  const isOwn = ({ id }: { readonly id: bigint }): boolean => hex(id) === identity?.memberId;
+  const [lostUrl, signs, responses, observations, sightings, inStores = []] = await Promise.all([
+    findLostUrl(instance, known.find(isOwn)?.peerUrls ?? [], signal),
+    Promise.all(voters.map((voter) => probeOtherSigns(instance, voter, tls, signal))),
     Promise.all(voters.map(({ peerUrls }) => probeHttp(peerUrls[0]!, tls ?? { insecureSkipVerify: true }, signal))),
     probePeers(
       voters.map((voter) => ({ ...voter, id: 0n })),
       tls,
       { signal, timeoutMs: PROBE_TIMEOUT_MS },
     ),
-    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => sightVoters(instance, voters, options, limited)).catch(() => []),
+    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => sightVoters(instance, connection, voters, options, limited)).catch(() => []),
     withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => orAbort(readSuccessions?.(), limited)).catch(() => []),
   ]);
   const isOwnCluster = (clusterId: string): boolean => identity === undefined || clusterId === identity.clusterId;
@@ -80,7 +87,10 @@ export async function probeOthers(
     const response = responses[index]!;
     const clusterId = observations.find((each) => each.url === url)?.clusterId;
     if (clusterId !== undefined && !isOwnCluster(hex(clusterId))) return { ...peer, state: 'foreign', detail: hex(clusterId) };
-    if (!(response instanceof Error)) return { ...peer, state: PEER_STATES[response] };
+    const servesClients = listed.some(
+      ({ id, peerUrls }) => peerUrls.includes(url) && sightings.some(({ memberId }) => memberId === hex(id)),
+    );
+    if (!(response instanceof Error)) return withOtherSigns({ ...peer, state: PEER_STATES[response] }, signs[index]!, servesClients);
     // Without the member's certificate, a rejection is expected.
     const isExpected = tls === undefined && url.startsWith('https:');
     return isExpected ? { ...peer, state: 'running' } : { ...peer, state: 'tls-failed', detail: reasonOf(response) };
@@ -90,8 +100,14 @@ export async function probeOthers(
   const records = mergeSuccessions([...inStores, ...sightings.flatMap((each) => each.records ?? [])]);
   const clusterId = identity && supersededBy(records, identity.clusterId);
   const host = records.findLast(({ successor }) => successor === clusterId)?.host;
+  const inQuorum = [...sightings.filter(hasLeader), ...(view === undefined ? [] : healthyOf(view))].flatMap(
+    ({ endpoint }) => endpoint ?? [],
+  );
   return {
     others,
+    lostUrl,
+    isExcluded: view?.members.some((member) => isOwn(member) && isExcluded(member)) === true,
+    quorumAccess: inQuorum.length === 0 ? undefined : { endpoints: [...new Set(inQuorum)], tls: connection, user: options.user },
     haveQuorum: view !== undefined && isOwnCluster(hex(view.clusterId)) ? view.quorum : sightings.some(hasLeader),
     knowMember: lists.length === 0 ? undefined : lists.some(({ started }) => started.some((url) => effective.peerUrls.includes(url))),
     successor: clusterId === undefined || host === undefined ? undefined : { clusterId, host },
@@ -99,16 +115,6 @@ export async function probeOthers(
 }
 
 const PEER_STATES = { responds: 'running', silent: 'hung', refused: 'stopped', unknown: 'unreachable' } as const;
-
-export function isHttp(url = ''): boolean {
-  return /^https?:/.test(url) && URL.canParse(url);
-}
-
-function votersInSettings(launch: Launch): Voter[] {
-  const pairs = (valueOf(launch, 'initial-cluster') ?? '').split(',').map((pair) => pair.trim().split('='));
-  const byName = Map.groupBy(pairs, ([name = '']) => name);
-  return Array.from(byName, ([name, own]) => ({ name, peerUrls: own.flatMap(([, url]) => url ?? []), clientUrls: [] }));
-}
 
 /** Returns the files with which etcd itself connects to its peers, if this user may read them. */
 async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> {
@@ -124,8 +130,13 @@ async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> 
   }
 }
 
-async function sightVoters(instance: EtcdInstance, voters: readonly Voter[], { keyPrefix }: PeerOptions, signal: AbortSignal) {
-  const { connection } = await findLocalConnection(instance);
+async function sightVoters(
+  instance: EtcdInstance,
+  connection: LocalConnection | undefined,
+  voters: readonly Voter[],
+  { keyPrefix }: PeerOptions,
+  signal: AbortSignal,
+) {
   if (connection === undefined) return [];
   const { endpoints, ...files } = connection;
   const own = instance.effective.clientUrls.filter((url) => isHttp(url));

@@ -13,7 +13,9 @@ export function deferToCauses(findings: readonly Finding[], causes: readonly Fin
   const isExplained = (name: string): boolean => causes.some(({ subject = '' }) => subject === name);
   return findings.map((finding) => {
     const { code, subject = '' } = finding;
-    const isRepeated = causes.some((cause) => cause !== finding && cause.code === code && cause.subject === subject);
+    // A closed peer port is found from both of its ends.
+    const isSameSubject = (cause: Finding): boolean => cause.subject === subject || code === 'peer-port-unreachable';
+    const isRepeated = causes.some((cause) => cause !== finding && cause.code === code && isSameSubject(cause));
     const isSymptom = isRepeated || code === 'no-quorum' || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
     return isSymptom ? { ...finding, role: 'symptom', remedy, steps: causes.flatMap(({ steps = [] }) => steps) } : finding;
   });

@@ -1,5 +1,6 @@
 /** What the host of a member shows, as plain facts. What this user cannot see is undefined, and is never a cause. */
 import type { LastRun } from '../../etcd/log/last-run.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataState } from '../../local-data/data-dir.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import type { StartFacts, StartObstacle } from '../../platform/start/types.ts';
@@ -45,9 +46,12 @@ export interface DiskFacts extends DataState {
 export interface Peer {
   readonly name: string;
   readonly url: string;
-  /** `stopped`: its host refuses the connection. `foreign`: it belongs to another cluster. */
-  readonly state: 'running' | 'stopped' | 'unreachable' | 'hung' | 'tls-failed' | 'foreign';
-  /** The TLS error, or the ID of the other cluster. */
+  /**
+   * `stopped`: its host refuses the connection. `foreign`: it belongs to another cluster. `blocked`: only its peer port
+   * is out of reach. `moved`: it responds at another address than the member list has.
+   */
+  readonly state: 'running' | 'stopped' | 'unreachable' | 'hung' | 'tls-failed' | 'foreign' | 'blocked' | 'moved';
+  /** The TLS error, the ID of the other cluster, or the new URL. */
   readonly detail?: string | undefined;
 }
 
@@ -56,6 +60,12 @@ export interface Peers {
   readonly others: readonly Peer[];
   /** They have a leader without this member. */
   readonly haveQuorum: boolean;
+  /** This member responds, but a linearizable read through it fails. */
+  readonly isExcluded?: boolean;
+  /** The peer URL of this member in the member list, if it no longer leads here. */
+  readonly lostUrl?: string | undefined;
+  /** How etcdctl reaches the members that have a leader. */
+  readonly quorumAccess?: Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'> | undefined;
   /** Whether their member list says that this member has run. Undefined if none returns the list. */
   readonly knowMember: boolean | undefined;
   /** The cluster that a recovery has put in the place of this member's. */

@@ -89,6 +89,11 @@ export function respondingText(view: Pick<ClusterView, 'members' | 'quorum' | 's
   return `${responding} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${responding === 1 ? 'responds' : 'respond'}${rest}`;
 }
 
+/** Whether a voter responds, but is not part of a quorum. */
+export function isExcluded({ reachable, learner, error, status }: Member): boolean {
+  return reachable && !learner && (error !== undefined || status?.leader === 0n);
+}
+
 function isPresent(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
   return member.reachable ? member.error === undefined : isUnknown(member, view);
 }

@@ -7,6 +7,7 @@ import { namesOf } from './evaluate-members.ts';
 import { releaseOf, recommendedRelease } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
 import type { UpgradeFacts } from './types.ts';
+import { FORGET_REQUESTS } from './v2-leftovers.ts';
 
 export function evaluateSettings({ view, target, settings }: UpgradeFacts): Finding[] {
   const found = new Map<string, { readonly used: Setting; readonly removed: RemovedSetting; readonly members: Member[] }>();
@@ -75,6 +76,7 @@ export function evaluateV2Api({ view, v2, target, settings }: UpgradeFacts): Fin
           title: `on each member, stop etcd and check for v2 data with etcdutl ${recommendedRelease(5)} or later`,
           commands: Array.from(directories, (directory) => command('etcdutl', 'check', 'v2store', '--data-dir', directory)),
         },
+        FORGET_REQUESTS,
       ],
     },
   ];

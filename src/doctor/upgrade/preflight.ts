@@ -20,6 +20,7 @@ import { releaseOf, type Target } from './releases.ts';
 import { stagesOf, upgradeSteps } from './steps.ts';
 import { type StreamedLists, streamLists } from './stream-lists.ts';
 import type { UpgradeFacts } from './types.ts';
+import { evaluateV2Files, LAST_WITH_V2, namesWith, readV2Files, type V2Files } from './v2-leftovers.ts';
 import { readUsedSettings } from '../used-settings.ts';
 import { probeV2Api, type V2Api } from '../../etcd/client/v2-api.ts';
 
@@ -28,8 +29,7 @@ export interface UpgradeReport extends CheckReport {
   readonly steps: readonly Step[];
 }
 
-/** The last minor version with the v2 API, and whose effective member list is not the one in its database. */
-const LAST_WITH_V2 = 5;
+const V2_GAP = 'v2 data from an earlier --enable-v2, which stops etcd 3.6: run this command as root on the host of a member';
 
 const NO_LISTS: StreamedLists = { stored: new Map(), auth: false, gaps: [] };
 
@@ -45,8 +45,15 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
   ]);
   const facts: UpgradeFacts = { view, target, settings, v2, stored: lists.stored, auth: lists.auth || access.user !== undefined };
   const stages = stagesOf(view, target);
+  const local = await findLocalMembers(checkContext.cluster, view, checkContext.context.signal);
+  // A member that still serves the v2 API has a finding of its own.
+  const v2Files: V2Files = dropsV2 && v2.size === 0 ? await readV2Files(view, local, checkContext.context.signal) : new Map();
+  const unreadV2 = namesWith(v2Files, 'unread');
+  // All members have the same v2 keys, so the files of one are evidence.
+  const isV2Unknown = v2Files.size > 0 && unreadV2.length === v2Files.size;
+  const gaps = [...lists.gaps, ...(isV2Unknown ? [V2_GAP] : [])];
   // The `members` check reports these.
-  const hazards = restartHazards(await findLocalMembers(checkContext.cluster, view, checkContext.context.signal));
+  const hazards = restartHazards(local);
   const findings = [
     evaluateHealth(view),
     evaluateRunningReleases(view),
@@ -54,6 +61,7 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
     evaluateStoredMembership(facts),
     evaluateSettings(facts),
     evaluateV2Api(facts),
+    evaluateV2Files(v2Files),
     evaluateAuth(facts),
   ].flat();
   const plan = {
@@ -64,15 +72,15 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
     commandTarget: checkContext,
   };
   const clear =
-    findings.length + hazards.length === 0 && lists.gaps.length === 0
+    findings.length + hazards.length === 0 && gaps.length === 0
       ? `; nothing was found that prevents an upgrade to etcd 3.${target.minor}`
       : '';
   const result =
     stages.length === 0
       ? ', so no member needs this upgrade'
-      : `${listsText(facts)}${clear}${plan.unread ? '; the settings of members on other hosts were not checked' : ''}`;
+      : `${listsText(facts)}${clear}${plan.unread ? '; the settings and files of members on other hosts were not checked' : ''}`;
   return {
-    ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps: lists.gaps }),
+    ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps }),
     steps: withPrecautions(upgradeSteps(plan), hazards),
   };
 }

@@ -28,6 +28,7 @@ export type StartCause =
   | 'file-missing'
   | 'certificate-unusable'
   | 'binary-too-old'
+  | 'v2-data'
   | 'data-locked'
   | 'peers-unreachable'
   | 'not-a-member'
@@ -62,6 +63,10 @@ const FAULT_PATTERNS: readonly (readonly [RegExp, FaultCode])[] = [
     'snapshot-missing',
   ],
   [/database file .* of the backend is missing/, 'snapshot-missing'],
+  // Without a .snap file, etcd looks for the start of a WAL that it has long purged.
+  [/wal: file not found which matches the snapshot index '0'/, 'snapshot-missing'],
+  // The member's ID is in the first record of its WAL.
+  [/cannot use none as id/, 'wal-damaged'],
   [/walpb: crc mismatch|WAL.* cannot be repaired|wal error .* cannot be repaired|^(?:.*: )?wal: (?!file already locked)/i, 'wal-damaged'],
   // bbolt memory-maps its file. Accessing a page beyond the end of the file causes a fault.
   [/unexpected fault address|signal SIGBUS/, 'database-damaged'],
@@ -83,6 +88,7 @@ const START_CAUSES: readonly (readonly [RegExp, StartCause])[] = [
   [/cannot assign requested address/, 'address-missing'],
   [/permission denied|operation not permitted|error listing data dir/, 'permission-denied'],
   [/invalid downgrade|cannot be downgraded|version "[\d.]+" is not supported/, 'binary-too-old'],
+  [/disallowed custom content in v2store|disallowed v2 WAL|illegal v2store content/, 'v2-data'],
   [/flocked by another process|holds the file lock|file already locked/, 'data-locked'],
   [/cannot fetch cluster info from peer urls/, 'peers-unreachable'],
   [/error validating peerURLs|not a member of the etcd cluster/, 'not-a-member'],

@@ -13,6 +13,8 @@ export const START_REMEDIES: Readonly<Record<StartCause, string>> = {
   'file-missing': 'Restore the file or correct its path, and start etcd.',
   'certificate-unusable': 'Check that the certificate and key files are complete and belong together, and start etcd.',
   'binary-too-old': 'Start the etcd version that last ran on this data. An older minor version cannot read it.',
+  'v2-data':
+    'Install etcd 3.5 again, and start etcd. `etcd-warden doctor --upgrade 3.6` then shows how to remove the v2 data that etcd 3.6 rejects.',
   'data-locked':
     'Stop the other process that has the data open (`lslocks` shows it). If there is none, etcd is still loading a large database: wait.',
   'peers-unreachable':

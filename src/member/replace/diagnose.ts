@@ -15,7 +15,7 @@ import { divergenceText } from '../../etcd/cluster/divergence.ts';
 const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> = {
   'snapshot-missing': {
     code: 'snapshot-db',
-    message: 'the database of its raft snapshot is missing or damaged ("recovering backend from snapshot error")',
+    message: 'its raft snapshot or the database of that snapshot is missing or damaged ("recovering backend from snapshot error")',
   },
   'member-was-removed': { code: 'removed', message: 'it was removed from the cluster, and then started with its old data' },
   'wal-damaged': { code: 'damaged-wal', message: 'its write-ahead log is damaged or missing' },
@@ -105,11 +105,14 @@ export function symptomsOf(
   if (data?.data === 'none' && member.started && !isRunning) add('disk-gone', missingDataText(data));
   if (data?.identity?.kind === 'known' && data.identity.clusterId !== clusterId && stray === undefined && !isRunning)
     add('other-cluster', `the data in ${data.dataDir} belongs to cluster ${hex(data.identity.clusterId)}, not to ${hex(clusterId)}`);
-  for (const damage of data?.damage ?? []) add('damaged-db', damage);
+  for (const [index, damage] of (data?.damage ?? []).entries())
+    add(index === 0 && data?.damageCode !== undefined ? FAULTS[data.damageCode].code : 'damaged-db', damage);
   if (view.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === member.id))
     add('corrupt', `the CORRUPT alarm is active for ${label}`);
   // If the member works, any damage in its log has since been repaired.
-  for (const symptom of log)
+  // etcd blames its WAL for missing .snap files.
+  const logged = data?.damageCode === 'snapshot-missing' ? log.filter(({ code }) => code !== 'damaged-wal') : log;
+  for (const symptom of logged)
     if ((symptom.code === 'corrupt' || !isRunning || stray !== undefined) && !found.some(({ code }) => code === symptom.code))
       found.push(symptom);
   if (dropsWrites === true || member.writeFailure === 'dropped') add('drops-writes', `${label} serves reads, but drops every write`);

@@ -20,8 +20,8 @@ export const LOG_FINDINGS = {
   },
   'snapshot-missing': {
     verdict: 'bad',
-    title: "a member's database is missing or too old",
-    why: 'The WAL continues from a snapshot whose file (snap.db) is missing, so etcd cannot rebuild its data and does not start.',
+    title: "a member's raft snapshot or database is missing or too old",
+    why: 'The WAL continues from a snapshot whose file (.snap or .snap.db) is missing, so etcd cannot rebuild its data and does not start.',
     act: REPLACE_REMEDY,
   },
   'database-damaged': {

@@ -63,6 +63,18 @@ export const MEMBER_FINDINGS = {
     why: 'Clients that use this address read stale or different data, and their writes never reach this cluster.',
     ...actWithNote('If the member was started as a new cluster by mistake, replace it: docs/replace.md.', 'Otherwise correct the address.'),
   },
+  'peer-port-unreachable': {
+    verdict: 'warn',
+    title: 'the peer port of a member cannot be reached',
+    why: 'Members replicate through this port, 2380 by default. A member that is cut off in both directions leaves the quorum, and one that only its peers cannot reach receives no snapshot. The data is not affected.',
+    act: 'Open the peer port between all members. If the address of the member has changed, run `etcd-warden doctor` on its host.',
+  },
+  'peer-url-stale': {
+    verdict: 'warn',
+    title: 'the member list has an outdated peer URL',
+    why: "Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.",
+    act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/troubleshooting.md.',
+  },
   'endpoint-silent': {
     verdict: 'warn',
     title: 'a configured endpoint is unreachable',

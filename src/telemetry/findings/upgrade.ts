@@ -67,6 +67,12 @@ export const UPGRADE_FINDINGS = {
     why: 'etcd 3.6 has no v2 API, and does not start while v2 data remains.',
     act: 'Migrate the data that you need to the v3 API, delete the rest, and remove --enable-v2.',
   },
+  'v2-data-left': {
+    verdict: 'bad',
+    title: 'v2 data remains, although the v2 API is off',
+    why: 'etcd 3.6 does not start while its raft snapshot has v2 keys, or the WAL after it has v2 requests.',
+    act: 'Enable the v2 API once more, and delete its keys. Then make each member write a raft snapshot.',
+  },
   'passwords-at-risk': {
     verdict: 'warn',
     title: 'passwords must not change during this upgrade',

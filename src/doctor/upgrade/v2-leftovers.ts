@@ -1,0 +1,60 @@
+/** Finds v2 data that outlasts `--enable-v2`. No API shows it, so only the files of a member on this host can. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { findV2Leftovers, type V2Leftovers } from '../../local-data/v2-data.ts';
+import type { Step } from '../../step.ts';
+import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import type { LocalMembers } from '../local-members.ts';
+import type { Finding } from '../types.ts';
+import { releaseOf } from './releases.ts';
+
+/** The last minor version with the v2 API, and whose effective member list is not the one in its database. */
+export const LAST_WITH_V2 = 5;
+const READ_TIMEOUT_MS = 60_000;
+
+/** By the name of each member that still runs a release with v2. */
+export type V2Files = ReadonlyMap<string, V2Leftovers | 'unread'>;
+
+export async function readV2Files({ members }: ClusterView, local: LocalMembers, signal: AbortSignal): Promise<V2Files> {
+  const found = new Map<string, V2Leftovers | 'unread'>();
+  for (const member of members) {
+    if ((releaseOf(member.status?.version ?? '')?.minor ?? 0) > LAST_WITH_V2) continue;
+    const paths = local.members.find(({ name }) => name === member.name)?.instance.effective.readAt;
+    const reading = paths && withDiskTimeout(paths.dataDir, () => findV2Leftovers(paths, signal), { signal, timeoutMs: READ_TIMEOUT_MS });
+    found.set(labelOf(member), (await reading?.catch(() => undefined)) ?? 'unread');
+    signal.throwIfAborted();
+  }
+  return found;
+}
+
+export function namesWith(files: V2Files, wanted: V2Leftovers | 'unread'): string[] {
+  return [...files].filter(([, state]) => state === wanted).map(([name]) => name);
+}
+
+const DELETE_KEYS: Step = {
+  title: 'serve the v2 API on one member, copy the v2 keys that you need to the v3 API, and delete all v2 keys, users and roles',
+  commands: ['etcd-warden member restart --set enable-v2=true'],
+  notes: ['with etcdctl 3.5 or older, `ETCDCTL_API=2 etcdctl ls -r /` lists the keys, and `ETCDCTL_API=2 etcdctl rm -r KEY` deletes them'],
+  decision: true,
+};
+
+/** etcd 3.6 also exits at a v2 request in the WAL, even a deletion. It reads the WAL only from the last raft snapshot. */
+export const FORGET_REQUESTS: Step = {
+  title: 'once no v2 key is left: turn the v2 API off, and make the member write a raft snapshot, one member at a time',
+  where: "each member's host",
+  commands: ['etcd-warden member restart --set enable-v2= --set snapshot-count=1', 'etcd-warden member restart --set snapshot-count='],
+  notes: ['if you had set snapshot-count, give the second command that value'],
+  decision: true,
+};
+
+export function evaluateV2Files(files: V2Files): Finding[] {
+  const [withKeys, withRequests] = [namesWith(files, 'keys'), namesWith(files, 'requests')];
+  const parts = [
+    ...(withKeys.length === 0 ? [] : [`the raft snapshot of ${withKeys.join(', ')} has v2 keys`]),
+    ...(withRequests.length === 0 ? [] : [`the WAL of ${withRequests.join(', ')} has v2 requests`]),
+  ];
+  if (parts.length === 0) return [];
+  return [
+    { code: 'v2-data-left', measured: `${parts.join(', and ')}, from an earlier --enable-v2`, steps: [DELETE_KEYS, FORGET_REQUESTS] },
+  ];
+}
