@@ -38,16 +38,22 @@ export interface Aftermath {
   readonly health: Health | undefined;
   /** The flags that a command on another host needs. */
   readonly flags: readonly string[];
+  /** The release that the new member runs, if its binary or image shows it. */
+  readonly version?: string | undefined;
 }
 
-export function stepsAfterRebuild(journal: RebuildJournal, { endpoint, health, flags }: Aftermath): { next: Step[]; later: Step[] } {
+export function stepsAfterRebuild(
+  journal: RebuildJournal,
+  { endpoint, health, flags, version }: Aftermath,
+): { next: Step[]; later: Step[] } {
   const { member, moved } = journal;
   const { clusters, running, controlPlane } = journal.rebuild;
   const others = othersOf(clusters);
   const absent = others.filter(({ name }) => !running.includes(name));
   const later = absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags);
   const changed = controlPlane ?? (moved && { ...moved, name: member.name, address: hostOf(moved.server), createdKeys: [] });
-  const needsVersion = `each host needs etcd ${journal.rebuild.etcdVersion}: an older minor release cannot join`;
+  const minor = version?.split('.', 2).join('.') ?? journal.rebuild.etcdVersion;
+  const needsVersion = `each host needs etcd ${minor}: an older minor release cannot join`;
   const next = [
     ...evictionSteps(journal, health),
     ...endpointSteps(endpoint, absent, others, member),

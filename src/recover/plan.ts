@@ -1,6 +1,7 @@
 /** Gathers the facts that the decision requests, until it has a plan. Changes nothing. */
 import { diagnoseHost } from '../doctor/host/diagnose.ts';
 import { hex } from '../etcd/ids.ts';
+import { inspectDataDir } from '../local-data/data-dir.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
 import { listClaims } from '../succession/claims.ts';
@@ -110,6 +111,7 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, con
   const { name, dataDir, hasData, identity } = member;
   const service = serviceOf(member);
   const launch = await service.readLaunch(signal).catch(() => undefined);
+  const files = await inspectDataDir(member, signal).catch(() => undefined);
   return {
     name,
     dataDir: member.pod?.claim ?? dataDir,
@@ -118,6 +120,7 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, con
     clusterId: identity?.clusterId,
     isStarted: await service.isStarted(signal),
     forcesNewCluster: launch !== undefined && isSet(launch, 'force-new-cluster'),
+    hasDamagedFiles: files?.damageCode !== undefined,
     controlPlane,
     hasLostOldData: journal?.member.hasData === true && (await listOldData(journal)).length === 0,
     hasStores: inputs.stores.length > 0,
@@ -146,7 +149,10 @@ function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverC
       if (request.fromCluster !== undefined) return request.fromCluster.diagnosis;
       const options = { keyPrefix: context.cluster.keyPrefix, view: findings.situation?.quorum?.view };
       const { cause } = request.instance === undefined ? {} : await diagnoseHost(request.instance, context.signal, options);
-      return { fault: cause === undefined || cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code) ? undefined : cause };
+      return {
+        fault: cause === undefined || cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code) ? undefined : cause,
+        isDataGone: cause?.gone.data === true,
+      };
     },
     async health() {
       const { quorum, probe } = findings.situation!;

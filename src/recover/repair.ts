@@ -22,6 +22,8 @@ export interface Replacement {
 export function healthOf({ memberId, symptoms, underWay }: ReplacePreview, isListed: boolean): GatheredFacts['health'] {
   if (!isListed || memberId === undefined || underWay) return 'replacing';
   if (symptoms.length === 0) return 'healthy';
+  // A member that is only cut off needs a diagnosis of its host, like one that is down.
+  if (symptoms.every(({ code }) => code === 'not-answering')) return 'down';
   return symptoms.some(({ code }) => code === 'down') ? 'down' : 'broken';
 }
 

@@ -65,14 +65,14 @@ export async function resume(
 }
 
 function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, request: RebuildRequest): CommandResult {
-  const { journal, outcome, kept, health, endpoint } = rebuilt;
+  const { journal, outcome, kept, health, endpoint, version } = rebuilt;
   const { member } = journal;
   const { clusterId, revision } = journal.restoreRecord!;
   const overdue = overdueNodesOf(journal, health);
   return resultOf(call, screen, outcome, {
     summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
     details: healthText(health, overdue),
-    ...stepsAfterRebuild(journal, { endpoint, health, flags: request.flags }),
+    ...stepsAfterRebuild(journal, { endpoint, health, version, flags: request.flags }),
     kept,
     cleanUp: cleanUpSteps(journal, kept),
     isPartial: journal.owesStores === true,

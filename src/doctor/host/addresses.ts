@@ -9,6 +9,8 @@ import { valueOf } from '../../platform/settings.ts';
 import type { Peer } from './types.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
+/** The ranges of RFC 1918. */
+const PRIVATE_ADDRESS = /^(?:10\.\d+|192\.168|172\.(?:1[6-9]|2\d|3[01]))\.\d+\.\d+$/;
 
 export type Voter = Pick<ListedMember, 'name' | 'peerUrls' | 'clientUrls'>;
 
@@ -78,7 +80,8 @@ export async function findLostUrl(
   if (port === 'open') return undefined;
   const advertisesOther = Boolean(valueOf(effective, 'initial-advertise-peer-urls')) && !effective.peerUrls.includes(url);
   if (hasAddress) return advertisesOther && pid !== undefined && port === 'refused' ? url : undefined;
-  // Behind NAT, a host never has the address that it advertises, but then it is not set to listen there either.
+  // Behind NAT, a host never has the public address that it advertises, but then it is not set to listen there either.
   const isSetToListen = valueOf(effective, 'listen-peer-urls')?.includes(url) === true;
-  return advertisesOther || isSetToListen ? url : undefined;
+  const shouldRespond = pid !== undefined && PRIVATE_ADDRESS.test(new URL(url).hostname);
+  return advertisesOther || isSetToListen || shouldRespond ? url : undefined;
 }

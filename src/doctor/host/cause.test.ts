@@ -99,11 +99,29 @@ describe('the cause', () => {
       { ...RUNNING, obstacles: obstacle('flag-unknown'), peers: peersIn(['stopped', 'hung']) },
     ],
     ['TLS, if no peer can be connected to', 'peer-tls-failed', { ...RUNNING, peers: peersIn(['tls-failed', 'stopped']) }],
+    ['the peer port, if only that is out of reach', 'peer-port-unreachable', { ...RUNNING, peers: peersIn(['blocked', 'blocked']) }],
+    [
+      'the peer port of the leader, for a member that reaches the other one',
+      'peer-port-unreachable',
+      { ...RUNNING, port: 'responds', peers: peersIn(['blocked', 'running'], { isExcluded: true }) },
+    ],
+    ['the member list, if the peers have moved', 'peer-url-stale', { ...RUNNING, peers: peersIn(['moved', 'unreachable']) }],
+    [
+      'the lost .snap files, and not the WAL that etcd blames',
+      'snapshot-missing',
+      { ...failedWith('wal-damaged'), disk: { ...DISK, damage: ['gone'], damageCode: 'snapshot-missing' } },
+    ],
+    [
+      'the zeroed WAL, although etcd only panics',
+      'wal-damaged',
+      { ...failedWith('start-failed'), disk: { ...DISK, damage: ['zeroed'], damageCode: 'wal-damaged' } },
+    ],
     ['the process itself, if its peers run', 'etcd-unresponsive', RUNNING],
   ])('is %s', (_, code, part) => expect(causeWith(part)?.code).toBe(code));
 
   test.each<[string, Partial<HostFacts>]>([
     ['the member serves clients', { ...RUNNING, port: 'responds', obstacles: obstacle('certificate-expired') }],
+    ['it works without one of its peers', { ...RUNNING, port: 'responds', peers: peersIn(['blocked', 'running']) }],
     ['a process that this user cannot see has the port', { port: 'responds' }],
     ['a container sees the manifest, but not the kubelet', POD],
   ])('is unknown if %s', (_, part) => expect(causeWith(part)).toBeUndefined());
@@ -145,4 +163,13 @@ test('a manifest that a restore plan or an interrupted restart has moved out can
   const movedTo = '/etcd.yaml.held-by-etcd-warden';
   const cause = causeWith({ ...POD, hold: movedTo, pod: { movedTo, isManifestInvalid: false, down: undefined } });
   expect(cause).toMatchObject({ code: 'etcd-held', steps: [{}, { commands: [`mv ${movedTo} /m/etcd.yaml`], decision: true }] });
+});
+
+test('a member that has moved, and cannot catch up, gets its URL updated through the others', () => {
+  const usual = instanceWith([], { pid: 7 });
+  const instance = { ...usual, effective: { ...usual.effective, peerUrls: ['http://10.0.0.9:2380'] } };
+  const peers = peersIn(['running', 'running'], { lostUrl: 'http://10.0.0.1:2380', quorumAccess: { endpoints: ['http://10.0.0.2:2379'] } });
+  expect(commandsWith({ ...RUNNING, instance, peers })).toBe(
+    'etcdctl --endpoints=http://10.0.0.2:2379 member update a1 --peer-urls=http://10.0.0.9:2380',
+  );
 });

@@ -230,6 +230,8 @@ describe('a new run', () => {
     ['intact data', true, {}],
     ['a running etcd', false, { host: { isStarted: true } }],
     ['damaged data', false, { situation: situation(LOST_TWO, { own: { ...OWN, isIntact: false } }) }],
+    ['lost .snap files', false, { host: { hasDamagedFiles: true } }],
+    ['a log that reports damaged data', false, { diagnosis: { fault: undefined, isDataGone: true } }],
     ['--force-new-cluster', false, { host: { forcesNewCluster: true } }],
     ['an unfinished join', false, { journal: { ...joinRun({ state: 'running', done: ['stop-etcd'] }), successor: undefined as never } }],
     ['a lost successor', false, { situation: superseded, command: { named: '--latest', lost: ['b2'] } }],
@@ -237,6 +239,16 @@ describe('a new run', () => {
     const facts = { situation: situation(LOST_TWO), ...given, host: { isStarted: false, ...given.host } };
     expect(decideOn(facts)).toMatchObject({ action: 'rebuild', startMaySuffice });
   });
+});
+
+test.each([
+  ['a majority demands a password', ['https://10.0.0.2:2379', 'https://10.0.0.3:2379'], false],
+  ['only one member does', ['https://10.0.0.2:2379'], true],
+])('if %s, the refusal names the endpoints %j, and offers a rebuild: %s', (_, endpoints, offersRebuild) => {
+  const running = endpoints.map((endpoint) => ({ clusterId: 'c1', endpoint, isIdentified: false }));
+  const { hint } = decideOn({ situation: situation(['self', 'listens', 'listens'], { running }) }) as { hint?: string };
+  expect(hint).toContain(`--endpoints ${endpoints.join(',')}`);
+  expect(hint?.includes('rebuild')).toBe(offersRebuild);
 });
 
 describe('a run after an interrupted one', () => {

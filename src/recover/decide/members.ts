@@ -39,10 +39,12 @@ export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unkno
 export function quorumOf({ clusters: [cluster], reads }: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
   if (reads.some(({ outcome }) => outcome === 'ok')) return { state: 'yes' };
   const voters = cluster!.members.filter(({ learner }) => !learner);
+  const endpoints = voters.filter(isRunning).flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
+  const hint = `check the certificates and --user. A password goes only to the endpoints that you name: add ${command('--endpoints', endpoints.join(','))}`;
   const unread = voters.flatMap(({ name, state }) => {
     const read = reads.find(({ member }) => member === name);
     if (read !== undefined) return read.outcome === 'unknown' ? [read] : [];
-    return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status' }] : [];
+    return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status', hint }] : [];
   });
   const hidden = voters.filter((voter) => voter.state === 'unknown' && !isDeclared(voter, lost));
   if (unread.length === 0 || unread.length + hidden.length < majorityOf(voters)) return { state: 'no' };

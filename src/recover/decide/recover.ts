@@ -3,7 +3,7 @@ import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { findReturnedQuorum } from './gates.ts';
 import { findContradictedBackup, findEmptiedQuorum, findOtherHistory, findTwins, sourceChoices, toReplace } from './history.ts';
-import { isDeclared, isRunning, locationOf, mustBeDeclared, othersOf, type Quorum, quorumOf } from './members.ts';
+import { isDeclared, isRunning, locationOf, majorityOf, mustBeDeclared, othersOf, type Quorum, quorumOf } from './members.ts';
 import { STORE_STEPS } from './order.ts';
 import { bindingRunOf, hasStoppedHost, isHalfway, isUnfinished, RECORD_STEP, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
@@ -139,7 +139,11 @@ function decideRebuild(facts: Facts, situation: SituationFacts, found: { quorum:
 /** Without a named source, a rebuild must be certain that no quorum and no better data exist. */
 function findDoubt({ host, history }: Facts, situation: SituationFacts, quorum: Quorum): Gather | Refusal | undefined {
   const ownData = commandOf('--from-data-dir', host.dataDir);
-  if (quorum.state === 'unknown') return unknownQuorumRefusal(quorum, `name the source: ${sourceChoices(host)}`);
+  if (quorum.state === 'unknown') {
+    // Members that serve clients and only lack our credentials are no reason for a rebuild.
+    const toGoOn = doOthersServe(situation) ? undefined : `name the source: ${sourceChoices(host)}`;
+    return unknownQuorumRefusal(quorum, toGoOn);
+  }
   if (situation.runsOnDeletedFiles)
     return new Refusal(
       'deleted-files',
@@ -227,7 +231,7 @@ function supersededClusters(
 
 /** New data fixes no wrong flag, and a member that is removed for it never returns. */
 function findFaultBesideData({ host, situation, diagnosis }: Facts, toGoOn: string): Gather | Refusal | undefined {
-  if (situation?.own?.isIntact !== true || host.controlPlane !== undefined) return undefined;
+  if (situation?.own?.isIntact !== true || host.hasDamagedFiles === true || host.controlPlane !== undefined) return undefined;
   if (diagnosis === undefined) return { action: 'gather', fact: 'diagnosis' };
   const { fault } = diagnosis;
   return (
@@ -241,16 +245,25 @@ function findFaultBesideData({ host, situation, diagnosis }: Facts, toGoOn: stri
 }
 
 /** With `--force-new-cluster`, a start would remove all other members. */
-function isOnlyStopped({ host, journal, situation }: Facts): boolean {
+function isOnlyStopped({ host, journal, situation, diagnosis }: Facts): boolean {
+  if (host.hasDamagedFiles === true || diagnosis?.isDataGone === true) return false;
   const mayStart = !host.forcesNewCluster && host.controlPlane === undefined && !isUnfinished(bindingRunOf(journal));
   return mayStart && !host.isStarted && situation?.own?.isIntact === true;
 }
 
-function unknownQuorumRefusal({ read }: Extract<Quorum, { state: 'unknown' }>, toGoOn: string): Refusal {
+/** Whether a majority of the voters responds to clients without this host, even if only to demand a password. */
+function doOthersServe({ clusters: [cluster], running }: SituationFacts): boolean {
+  const voters = cluster?.members.filter(({ learner }) => !learner) ?? [];
+  const serving = voters.filter((voter) => isRunning(voter) && running.some(({ endpoint }) => voter.clientUrls.includes(endpoint)));
+  return serving.length >= majorityOf(voters);
+}
+
+function unknownQuorumRefusal({ read }: Extract<Quorum, { state: 'unknown' }>, toGoOn: string | undefined): Refusal {
+  const anyway = toGoOn === undefined ? '' : `. To rebuild the cluster anyway, ${toGoOn}`;
   return new Refusal(
     'quorum-unknown',
     `${read.member} is running, but cannot be read, so the cluster may have a quorum: ${read.reason}`,
-    `${read.hint ?? 'check --endpoints, the certificates and --user'}. To rebuild the cluster anyway, ${toGoOn}`,
+    `${read.hint ?? 'check --endpoints, the certificates and --user'}${anyway}`,
   );
 }
 

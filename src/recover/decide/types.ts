@@ -158,6 +158,8 @@ export interface HostFacts {
   /** etcd is supposed to run, even if it crashes. */
   readonly isStarted: boolean;
   readonly forcesNewCluster: boolean;
+  /** etcd cannot start on these files, even if all its data can be read from them. */
+  readonly hasDamagedFiles?: boolean;
   /** `new`: a kubeadm host without an etcd manifest. `unusable`: its control plane cannot start as it is. */
   readonly controlPlane: 'new' | 'unusable' | undefined;
   /** The journal's run has moved data aside that is gone by now. */
@@ -189,7 +191,7 @@ export interface GatheredFacts {
   /** What `member replace` finds wrong with this host's member. `replacing`: it is not listed, or its replacement has begun. */
   readonly health: 'healthy' | 'broken' | 'down' | 'replacing';
   /** What `doctor` finds on this host, if that keeps the member down although neither its data nor its peers are gone. */
-  readonly diagnosis: { readonly fault: { readonly message: string; readonly fix: string } | undefined };
+  readonly diagnosis: { readonly fault: { readonly message: string; readonly fix: string } | undefined; readonly isDataGone?: boolean };
   /** A cluster that this host cannot reach, and from which a store has just received data. */
   readonly writes: { readonly writing: { readonly clusterId: string; readonly evidence: string } | undefined };
   /** The members that the chosen data lists, as they are now, and its cluster ID. */

@@ -8,6 +8,7 @@ import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHo
 import { hasStoppedHost, isUnfinished } from '../decide/progress.ts';
 import type { HostFacts } from '../decide/types.ts';
 import { chooseInstance, findConnection, isManaged, readLocalMember, refuseMaskedUnit, withLocalTls } from '../host/local-member.ts';
+import { withLoginEndpoints } from '../host/login-endpoints.ts';
 import type { LocalMember } from '../host/types.ts';
 import { readJournal, type SavedJournal, withHostLock } from '../journal.ts';
 import { HostStateError, withHostState } from '../steps.ts';
@@ -54,12 +55,13 @@ export async function findHost(request: HostRequest, signal: AbortSignal): Promi
   const connection = found.connection ?? (needsControlPlane ? connectionIn() : undefined);
   if (connection === undefined && !given.connection)
     throw refused(`cannot connect to ${instance.label}, because ${found.obstacle}`, 'add --endpoints, --cacert, --cert and --key');
+  const cluster = withConnection(request, connection);
   return {
     kind: 'managed',
     owner: instance,
     instance,
     controlPlane: needsControlPlane ? 'unusable' : undefined,
-    cluster: withConnection(request, connection),
+    cluster: given.endpoints ? cluster : await withLoginEndpoints(cluster, instance, signal),
     readMember: () => readLocalMember(instance, { all, connection }, signal),
   };
 }

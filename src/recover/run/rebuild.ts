@@ -12,6 +12,7 @@ import { hasApiServer } from '../decide/order.ts';
 import type { Command, OldCluster, OldMember, RebuildDecision } from '../decide/types.ts';
 import { checkHost } from '../host/local-member.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
+import { serviceOf } from '../host/service.ts';
 import type { LocalMember } from '../host/types.ts';
 import { newJournal, type RebuildJournal } from '../journal.ts';
 import { predictMove } from '../kubeadm/adapt.ts';
@@ -31,6 +32,8 @@ export interface Rebuilt {
   readonly outcome: ProcedureOutcome;
   /** Where the old data is. */
   readonly kept: readonly string[];
+  /** The release that the new member runs, if its binary or image shows it. */
+  readonly version: string | undefined;
   readonly health: Awaited<ReturnType<typeof checkHealth>> | undefined;
   readonly endpoint: Awaited<ReturnType<typeof checkEndpoint>> | undefined;
 }
@@ -150,6 +153,7 @@ async function finish(host: HostRun, journal: RebuildJournal, request: RebuildRe
   const performed = await perform({ ...host, context }, journal, rebuildSteps(member, rebuild, request, journal.done), loss);
   const outcome = withSaveCommand(performed, loss, await locateOldData(journal));
   const kept = await listOldData(journal);
+  const version = await serviceOf(member).readVersion?.(signal);
 
   progress({ step: 'endpoint', message: "checking the cluster's endpoint, the kubelet and the nodes" });
   const oldHosts = namesOf(othersOf(rebuild.clusters));
@@ -157,9 +161,9 @@ async function finish(host: HostRun, journal: RebuildJournal, request: RebuildRe
   const revision = BigInt(journal.restoreRecord!.revision);
   const health = hasApiServer(member) ? await checkHealth(member, { revision, isAwaited }, signal) : undefined;
   const endpoint = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
-  if (!(endpoint instanceof Error)) return { journal, outcome, kept, health, endpoint };
+  if (!(endpoint instanceof Error)) return { journal, outcome, kept, version, health, endpoint };
   const warnings = [...outcome.warnings, `cannot check the cluster's endpoint: ${endpoint.message}`];
-  return { journal, outcome: { ...outcome, warnings }, kept, health, endpoint: undefined };
+  return { journal, outcome: { ...outcome, warnings }, kept, version, health, endpoint: undefined };
 }
 
 /** An etcd with another cluster ID may be unrelated, so no step waits for it. */

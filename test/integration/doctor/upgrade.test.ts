@@ -1,6 +1,6 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
 /** Tests the upgrade check on databases that old etcd tools restored, and on partly upgraded clusters. */
-import { chmodSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runBackup } from '../../../src/backup/backup.ts';
@@ -11,10 +11,13 @@ import { storedSource } from '../../../src/doctor/stored-backups.ts';
 import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import type { UpgradeReport } from '../../../src/doctor/upgrade/preflight.ts';
 import { REMOVED_SETTINGS } from '../../../src/doctor/upgrade/removed-settings.ts';
+import { asError } from '../../../src/errors.ts';
 import { accessOf } from '../../../src/etcd/client/access.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { lastRunOf } from '../../../src/etcd/log/last-run.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { run } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -145,4 +148,34 @@ test('each etcd release rejects the settings that it no longer has', async () =>
     );
   }
   expect(accepted).toEqual([]);
+});
+
+test('v2 data is reported after --enable-v2 is gone, for exactly as long as etcd 3.6 would not start on it', async () => {
+  const cluster = await start({ minor: '3.5', flags: ['--enable-v2'] });
+  const member = cluster.members[0]!;
+  const request = (method: string) => fetch(`${member.direct}/v2/keys/old?value=x`, { method });
+  async function restartWith(...flags: string[]): Promise<void> {
+    await member.stop();
+    await member.restart({ flags });
+  }
+  async function checkAndTry(): Promise<{ found: string | undefined; exit: string | undefined }> {
+    await restartWith();
+    const { report } = await runCheck(cluster, '3.6');
+    await member.stop();
+    const copy = join(mkdtempSync(join(directory, 'v2-')), 'data');
+    await run('cp', ['-a', '--sparse=always', member.dataDir, copy]);
+    const upgraded = await startPlainEtcd('3.6', copy).catch(asError);
+    if (!(upgraded instanceof Error)) await upgraded.stop();
+    const exit = upgraded instanceof Error ? (lastRunOf(upgraded.message.split('\n')).exit?.cause ?? upgraded.message) : undefined;
+    return { found: report.findings.find(({ code }) => code === 'v2-data-left')?.measured, exit };
+  }
+
+  await request('PUT');
+  expect(await checkAndTry()).toEqual({ found: expect.stringContaining('the WAL of m1 has v2 requests'), exit: 'v2-data' });
+  await restartWith('--snapshot-count=1');
+  await restartWith('--enable-v2');
+  await request('DELETE');
+  expect(await checkAndTry()).toEqual({ found: expect.stringContaining('the raft snapshot of m1 has v2 keys'), exit: 'v2-data' });
+  await restartWith('--snapshot-count=1');
+  expect(await checkAndTry()).toEqual({ found: undefined, exit: undefined });
 });

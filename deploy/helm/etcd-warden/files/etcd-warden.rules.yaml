@@ -505,6 +505,24 @@ groups:
           summary: "{{ $labels.cluster }}: a different cluster responds at one of this cluster's addresses"
           description: A different cluster responds at one of this cluster's addresses. Clients that use this address read stale or different data, and their writes never reach this cluster.
           runbook: docs/findings.md#foreign-member
+      - alert: EtcdDoctorPeerPortUnreachable
+        expr: max by (cluster) (etcd_warden_finding{code="peer-port-unreachable"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: the peer port of a member cannot be reached'
+          description: The peer port of a member cannot be reached. Members replicate through this port, 2380 by default. A member that is cut off in both directions leaves the quorum, and one that only its peers cannot reach receives no snapshot. The data is not affected.
+          runbook: docs/findings.md#peer-port-unreachable
+      - alert: EtcdDoctorPeerUrlStale
+        expr: max by (cluster) (etcd_warden_finding{code="peer-url-stale"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: the member list has an outdated peer URL'
+          description: The member list has an outdated peer URL. Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.
+          runbook: docs/findings.md#peer-url-stale
       - alert: EtcdDoctorEndpointSilent
         expr: max by (cluster) (etcd_warden_finding{code="endpoint-silent"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
