@@ -2,8 +2,9 @@
 /** Breaks one member of three in many ways. No command has a flag. Each test leaves the cluster healthy for the next. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { program } from '../../tools/programs.ts';
-import { type Breakage, breakAndFollow } from '../support/advice/on-nodes.ts';
+import { type Breakage, breakAndFollow, breakTwiceAndFollow, type Fault } from '../support/advice/on-nodes.ts';
 import { createCa } from '../support/network/certificates.ts';
+import { dropPort, reopenPort } from '../support/nodes/host.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { recover, warden } from '../support/nodes/recovery.ts';
 import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
@@ -188,6 +189,20 @@ const BREAKAGES: readonly Breakage[] = [
     make: restartAfter(`dd if=/dev/urandom of=$(ls ${DATA}/member/wal/*.wal | head -n 1) bs=1 seek=200 count=16 conv=notrunc`),
     isGone: true,
   },
+  {
+    name: 'has a zeroed WAL',
+    code: 'wal-damaged',
+    says: /\.wal is empty or zeroed/,
+    make: restartAfter(`for size in 0 64000000; do truncate -s $size ${DATA}/member/wal/*.wal; done`),
+    isGone: true,
+  },
+  {
+    name: 'is behind a firewall that drops the peer port',
+    code: 'peer-port-unreachable',
+    says: /cannot reach the peer port of m2 \(\S+:2380\), m3/,
+    make: () => dropPort(m1, 2380),
+    manual: [/open the peer port 2380/, () => reopenPort(m1, 2380)],
+  },
   { name: 'has lost its data', code: 'data-missing', says: /has no data/, make: `systemctl stop etcd; rm -r ${DATA}/member`, isGone: true },
   {
     name: 'was removed from the cluster',
@@ -277,5 +292,21 @@ test('with the endpoints of all members, the cause still comes first, and the ex
   await m1.sh(START);
 });
 
-for (const breakage of BREAKAGES)
-  test(`a member that ${breakage.name}`, () => breakAndFollow(breakage, { hosts: [m1, m2, m3], isHealthy, settleMs: 10_000 }));
+const members = () => ({ hosts: [m1, m2, m3] as const, isHealthy, settleMs: 10_000 });
+
+const PEER_OFF: Fault = { name: 'has a peer whose host is off', make: () => m3.powerOff(), manual: [/power on m3/, () => m3.boot()] };
+const PAIRS = [
+  ['has data that belongs to root', 'lacks its private key'],
+  ['has an invalid value', 'is disabled'],
+  ['has a zeroed WAL', 'is behind a firewall that drops the peer port'],
+  ['has a damaged database', 'listens on an address that the host lacks'],
+  ['has a peer whose host is off', 'has lost its data'],
+  ['has a peer whose host is off', 'is behind a firewall that drops the peer port'],
+] as const;
+
+test.for(PAIRS)('two faults: a member that %s, and %s', (names) => {
+  const pair = names.map((name) => [PEER_OFF, ...BREAKAGES].find((each) => each.name === name)!);
+  return breakTwiceAndFollow(pair, members());
+});
+
+for (const breakage of BREAKAGES) test(`a member that ${breakage.name}`, () => breakAndFollow(breakage, members()));

@@ -4,7 +4,7 @@ import type { World } from './world.ts';
 
 export interface Disaster {
   readonly name: string;
-  /** How many members the disaster harms. Combined disasters must harm at most one member, or the cluster loses quorum. */
+  /** How many members the disaster harms. A pair leaves at least one of the three unharmed. */
   readonly harms: 0 | 1 | 2;
   /** The tasks that etcd-warden may leave to an operator. Printed commands must do everything else. */
   readonly duties?: readonly Duty[];

@@ -1,11 +1,13 @@
 /**
  * Follows printed advice without any knowledge of etcd: runs `status` or `doctor`, executes the printed commands
- * verbatim and in order, and repeats until nothing is left to do.
+ * verbatim and in order, and repeats until nothing is left to do. Advice that is refused, or that comes back after it
+ * was followed, is a violation.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { ERRORS } from '../../../src/errors.ts';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
-import { decide, type Decision, replacementOperator, needsOperator, type PrintedStep } from './operator.ts';
+import { decide, type Decision, replacementOperator, needsOperator, powerOn, type PrintedStep } from './operator.ts';
 import { errorText } from './error-text.ts';
 import type { ShellResult, World } from './world.ts';
 
@@ -16,6 +18,11 @@ const SETTLE_MS = 4_000;
 const SLOW_COMMAND_SECONDS = 40;
 /** Read-only commands report the severity of their findings in the exit code. */
 const READ_ONLY_COMMAND = /\betcd-warden (?:status|doctor)\b/;
+const REJECTED_EXITS: ReadonlySet<number | null> = new Set([ERRORS.usage.exit, ERRORS.refused.exit]);
+/** Each of two disasters may need the same step. */
+const MAX_ATTEMPTS = 2;
+/** Waiting and looking change nothing, and come between the steps that do. */
+const MAX_CHECKS = 8;
 
 export interface Transcript {
   /** Each step that was followed, with its outcome. */
@@ -48,6 +55,7 @@ export function stageOf(world: World): Stage {
     adviceLine: (command) => `etcd-warden ${command} --json --config ${world.configFile}`,
     async run(line, where) {
       const member = world.cluster.members.find(({ name }) => where?.startsWith(`${name} `) === true || where === name);
+      if (member !== undefined) await powerOn(world, member);
       const operator = replacementOperator(world);
       const result = await world.shell(line, member, operator.see);
       await operator.done();
@@ -57,6 +65,17 @@ export function stageOf(world: World): Stage {
     findHarm: (steps) => harmfulAdvice(world, steps),
     settle: () => delay(SETTLE_MS),
   };
+}
+
+/** In a note, the lines after the first are commands. They say what to try if the step does not help. */
+function commandsInNotes({ notes }: PrintedStep): string[] {
+  return notes.flatMap((note) => note.split('\n').slice(1));
+}
+
+function allowedAttemptsOf(step: PrintedStep): number {
+  const isCheck = step.title.startsWith('wait') || READ_ONLY_COMMAND.test(step.commands[0] ?? '');
+  if (isCheck) return MAX_CHECKS;
+  return commandsInNotes(step).length > 0 ? 2 * MAX_ATTEMPTS : MAX_ATTEMPTS;
 }
 
 export async function followAdvice(stage: Stage, { duties, command, log }: FollowOptions): Promise<Transcript> {
@@ -70,8 +89,8 @@ export async function followAdvice(stage: Stage, { duties, command, log }: Follo
     violations.push(sentence);
     record(`VIOLATION: ${sentence}`);
   };
-  /** Counts how often each step was printed. */
-  const printed = new Map<string, number>();
+  /** Counts how often each step was followed. */
+  const followed = new Map<string, number>();
 
   async function run(line: string, { where }: Pick<PrintedStep, 'where'>): Promise<string> {
     const startedAt = performance.now();
@@ -79,54 +98,54 @@ export async function followAdvice(stage: Stage, { duties, command, log }: Follo
     record(`${where ?? 'anywhere'}$ ${line} -> ${code}`);
     const seconds = Math.round((performance.now() - startedAt) / 1_000);
     if (seconds > SLOW_COMMAND_SECONDS) record(`that took ${seconds} s:\n${stderr}${stdout}`);
-    if (code !== 0 && !READ_ONLY_COMMAND.test(line))
-      reportViolation(`a printed command exited with code ${code}: ${line}\n${stderr}${stdout}`);
+    const hasFailed = READ_ONLY_COMMAND.test(line) ? REJECTED_EXITS.has(code) : code !== 0;
+    if (hasFailed) reportViolation(`a printed command exited with code ${code}: ${line}\n${stderr}${stdout}`);
     return stdout;
   }
 
   /** @returns whether the step changed anything */
   async function follow(step: PrintedStep): Promise<boolean> {
     const key = JSON.stringify([step.title.replaceAll(/\d+/g, '#'), step.where]);
-    const times = (printed.get(key) ?? 0) + 1;
-    printed.set(key, times);
-    if (times > 4) {
-      reportViolation(`the same advice is given repeatedly: ${step.title}`);
-      return false;
-    }
-    if (needsOperator(step)) {
-      const decided = await stage.decide(step);
-      if (decided.kind === 'done') record(`done manually: ${step.title}`);
-      if (decided.kind === 'done' && decided.duty !== undefined && !duties.has(decided.duty))
-        reportViolation(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
-      if (decided.kind === 'unknown') record(`left to an operator: ${step.title}`);
-      return decided.kind === 'done';
-    }
-    // The step failed to help twice, so follow its notes instead.
-    if (times > 2) return followNotes(step);
-    if (step.where !== null && /^etcd-warden doctor\b/.test(step.commands[0] ?? '')) return followElsewhere(step);
-    for (const line of step.commands) await run(line, step);
+    const attempt = (followed.get(key) ?? 0) + 1;
+    const acted = needsOperator(step) ? await followManually(step) : await followCommands(step, attempt);
+    if (!acted) return false;
+    followed.set(key, attempt);
+    if (attempt > allowedAttemptsOf(step)) reportViolation(`the same advice is given again, without progress: ${step.title}`);
+    return true;
+  }
+
+  async function followManually(step: PrintedStep): Promise<boolean> {
+    const decided = await stage.decide(step);
+    if (decided.kind === 'unknown') record(`left to an operator: ${step.title}`);
+    if (decided.kind !== 'done') return false;
+    record(`done manually: ${step.title}`);
+    if (decided.duty !== undefined && !duties.has(decided.duty))
+      reportViolation(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
+    return true;
+  }
+
+  async function followCommands(step: PrintedStep, attempt: number): Promise<boolean> {
+    if (attempt > MAX_ATTEMPTS && commandsInNotes(step).length > 0) await followNotes(step);
+    else if (step.where !== null && /^etcd-warden doctor\b/.test(step.commands[0] ?? '')) await followElsewhere(step);
+    else for (const line of step.commands) await run(line, step);
     return step.commands.length > 0;
   }
 
   /** Follows what `doctor` prints on another host, apart from its references to further hosts. */
-  async function followElsewhere({ commands, where }: PrintedStep): Promise<boolean> {
+  async function followElsewhere({ commands, where }: PrintedStep): Promise<void> {
     const { steps } = JSON.parse(await run(`${commands[0]} --json`, { where })) as { steps: readonly PrintedStep[] };
     for (const sentence of stage.findHarm(steps)) reportViolation(sentence);
     for (const step of steps.filter((each) => each.where === null)) await follow({ ...step, where });
-    return true;
   }
 
-  /** In a note, the lines after the first are commands. Commands that analyze a log print steps of their own. */
-  async function followNotes(step: PrintedStep): Promise<boolean> {
-    let acted = false;
-    for (const line of step.notes.flatMap((note) => note.split('\n').slice(1))) {
+  /** Commands that analyze a log print steps of their own. */
+  async function followNotes(step: PrintedStep): Promise<void> {
+    for (const line of commandsInNotes(step)) {
       const isLog = /\bdoctor\b.* --log\b/.test(line);
       const text = await run(isLog ? `${line} --json` : line, step);
-      acted = true;
       const { findings = [] } = isLog ? (JSON.parse(text) as { findings?: { steps: PrintedStep[] }[] }) : {};
       for (const next of findings.flatMap(({ steps }) => steps)) await follow(next);
     }
-    return acted;
   }
 
   for (let turn = 0; turn < MAX_TURNS && violations.length === 0; turn += 1) {

@@ -2,6 +2,7 @@
 import { renameSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { environmentIn, initialClusterOf, joinFlags } from '../etcd/member-replacement.ts';
+import type { Member } from '../etcd/member.ts';
 import type { Duty } from './disaster.ts';
 import { restoreByPlan } from './restore.ts';
 import type { World } from './world.ts';
@@ -37,9 +38,11 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
   [
     /^restart etcd with these settings|^set .* and restart etcd/,
     undefined,
-    async ({ cluster, flags }, { where, commands }) => {
+    async (world, { where, commands }) => {
+      const { cluster, flags } = world;
       flags.push(...Array.from(commands.join(' ').matchAll(/--set (\S+)/g), ([, setting]) => `--${setting}`));
       const member = cluster.members.find(({ name }) => where?.startsWith(`${name} `))!;
+      await powerOn(world, member);
       await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: initialClusterOf(cluster) }, flags) });
     },
   ],
@@ -66,6 +69,12 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
   // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
   [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
 ];
+
+/** A host stays off until a step has to be done on it. */
+export async function powerOn({ poweredOff }: World, member: Member): Promise<void> {
+  await poweredOff.get(member)?.powerOn();
+  poweredOff.delete(member);
+}
 
 export type Decision = { readonly kind: 'done'; readonly duty: Duty | undefined } | { readonly kind: 'not-now' | 'unknown' };
 

@@ -6,13 +6,19 @@ import { followAdvice, stageOf, type Transcript } from './follow.ts';
 import { findRemainingProblems } from './invariants.ts';
 import { createWorld } from './world.ts';
 
-/** Chooses one disaster, or two that can be combined. */
+/** If two members lose their data, only a restore helps, which is a disaster of its own. */
+function canCombine(pair: readonly [Disaster, Disaster]): boolean {
+  const [first, second] = pair;
+  const doBothLoseData = pair.every(({ duties = [] }) => duties.includes('move-data'));
+  return !pair.some(({ alone }) => alone) && first.harms + second.harms <= 2 && !doBothLoseData;
+}
+
+const PAIRS = DISASTERS.flatMap((first, index) => DISASTERS.slice(index + 1).map((second) => [first, second] as const)).filter(canCombine);
+const SCENARIOS: readonly (readonly Disaster[])[] = [...DISASTERS.map((disaster) => [disaster]), ...PAIRS];
+
+/** Each disaster and each pair is equally likely, so most scenarios are pairs. */
 export function chooseDisasters(random: Random): readonly Disaster[] {
-  const first = DISASTERS[random.below(DISASTERS.length)]!;
-  const second = DISASTERS[random.below(DISASTERS.length)]!;
-  const isPair =
-    first !== second && first.alone !== true && second.alone !== true && Math.min(first.harms, second.harms) === 0 && random.below(2) === 0;
-  return isPair ? DISASTERS.filter((one) => one === first || one === second) : [first];
+  return SCENARIOS[random.below(SCENARIOS.length)]!;
 }
 
 export async function runScenario(disasters: readonly Disaster[], random: Random, log?: (sentence: string) => void): Promise<Transcript> {

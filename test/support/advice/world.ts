@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { program } from '../../../tools/programs.ts';
+import type { DeadHost } from '../etcd/dead-host.ts';
 import { writeCertificates } from '../network/certificates.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { NO_RECONFIG_CHECK, type Member } from '../etcd/member.ts';
@@ -40,6 +41,8 @@ export interface World extends AsyncDisposable {
   readonly harmed: Set<Member>;
   /** Members whose host and disk are permanently lost. */
   readonly lost: Set<Member>;
+  /** Members whose host drops all packets. */
+  readonly poweredOff: Map<Member, DeadHost>;
   readonly client: WritingClient;
   /** Flags that every etcd runs with, in addition to the cluster flags. */
   readonly flags: string[];
@@ -142,6 +145,10 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
   }
 
   const client = stack.use(await startClient(cluster));
+  const poweredOff = new Map<Member, DeadHost>();
+  stack.defer(async () => {
+    for (const host of poweredOff.values()) await host.powerOn();
+  });
   const all = stack.move();
   return {
     cluster,
@@ -149,6 +156,7 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
     configFile,
     harmed: new Set(),
     lost: new Set(),
+    poweredOff,
     client,
     flags,
     keptKeys: KEPT_KEYS,

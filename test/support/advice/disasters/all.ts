@@ -5,6 +5,7 @@ import { expiredCertificate } from './expired-certificate.ts';
 import { foreignData } from './foreign-data.ts';
 import { fullOfHistory } from './full-of-history.ts';
 import { fullOfKeys } from './full-of-keys.ts';
+import { hostOff } from './host-off.ts';
 import { learnerEndpoint } from './learner-endpoint.ts';
 import { majorityGone } from './majority-gone.ts';
 import { memberDown } from './member-down.ts';
@@ -23,11 +24,12 @@ export const DISASTERS: readonly Disaster[] = [
   fullOfKeys,
   wrongEndpoint,
   learnerEndpoint,
-  memberDown,
-  memberHung,
   foreignData,
   damagedDatabase,
   divergedMember,
+  memberDown,
+  memberHung,
+  hostOff,
   quorumLost,
   majorityGone,
 ];

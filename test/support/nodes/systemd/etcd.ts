@@ -17,7 +17,7 @@ export interface SystemdEtcd {
   /** Installs the binaries, certificates and settings of a member on a host, without starting it. */
   prepare(host: SystemdHost): Promise<void>;
   /** Gives a host a new certificate, without restarting etcd. */
-  renewCertificate(host: SystemdHost): Promise<void>;
+  renewCertificate(host: SystemdHost, moreNames?: readonly string[]): Promise<void>;
   clientUrl(host: SystemdHost): string;
   peerUrl(host: SystemdHost): string;
   /** Runs etcdctl on a host against its own member. */
@@ -39,8 +39,8 @@ export async function startEtcd(hosts: readonly SystemdHost[], { minor, tls = fa
   if (minor !== undefined)
     for (const name of ['etcd', 'etcdctl'] as const) await hosts[0]!.network.copyIn(program(name, minor), `${binaries}/${name}`);
 
-  async function renewCertificate(host: SystemdHost): Promise<void> {
-    const { certificate, key } = ca.issue({ commonName: host.name, names: [host.address, '127.0.0.1', 'localhost'] });
+  async function renewCertificate(host: SystemdHost, moreNames: readonly string[] = []): Promise<void> {
+    const { certificate, key } = ca.issue({ commonName: host.name, names: [host.address, '127.0.0.1', 'localhost', ...moreNames] });
     await host.write(caFile, ca.certificate);
     await host.write(keyFile, key, '600');
     await host.write(certFile, certificate);
