@@ -149,7 +149,7 @@ async function forwardPlain(
   }
 }
 
-function createHasher(expectedBytes: number): HashThread {
+export function createHasher(expectedBytes: number): HashThread {
   return expectedBytes < HASH_THREAD_MIN_BYTES ? createInlineHasher() : createHashThread();
 }
 
@@ -167,7 +167,7 @@ function createInlineHasher(): HashThread {
 }
 
 /** Copies the bytes if they share their ArrayBuffer, which is rare for decoder output. */
-function unshared(bytes: Buffer): Buffer<ArrayBuffer> {
+export function unshared(bytes: Buffer): Buffer<ArrayBuffer> {
   const { buffer } = bytes;
   if (buffer instanceof ArrayBuffer && buffer.byteLength === bytes.length) return bytes as Buffer<ArrayBuffer>;
   const copy = Buffer.allocUnsafeSlow(bytes.length);

@@ -55,6 +55,24 @@ export async function readFully(handle: Pick<FileHandle, 'read'>, path: string, 
   return buffer;
 }
 
+const BLOCK_BYTES = 2 ** 20;
+
+/**
+ * Yields a file in blocks.
+ * @param isReadAhead reads the next block while the caller works on this one. The file must then return a new buffer for each read
+ */
+export async function* readBlocks(file: RandomAccess, signal: AbortSignal, isReadAhead = true): AsyncGenerator<Buffer> {
+  const read = (at: number): Promise<Buffer> => file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
+  let next: Promise<Buffer> | undefined;
+  for (let at = 0; at < file.size; at += BLOCK_BYTES) {
+    signal.throwIfAborted();
+    const block = await (next ?? read(at));
+    next = isReadAhead && at + BLOCK_BYTES < file.size ? read(at + BLOCK_BYTES) : undefined;
+    next?.catch(() => undefined); // awaited in the next iteration
+    yield block;
+  }
+}
+
 /** Calls `read` only for ranges that lie inside the file and are not empty. */
 export function checkedAccess(name: string, size: number, read: RandomAccess['read']): RandomAccess {
   return {

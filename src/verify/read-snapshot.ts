@@ -1,8 +1,8 @@
 /** Reads a plain snapshot once, sequentially, and checks its length and trailer. */
-import { createHash } from 'node:crypto';
+import { createHasher, unshared } from '../archive/decode.ts';
+import { readBlocks } from '../archive/file-access.ts';
 import { TRAILER_LENGTH } from '../archive/snapshot-receiver.ts';
 import { createSweeper } from '../archive/free-memory.ts';
-import { release } from '../store/release-buffer.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
@@ -11,11 +11,10 @@ import type { JobContext } from '../context.ts';
 /** The size of a database is a multiple of this. etcd's tools detect a trailer the same way. */
 const MIN_PAGE_BYTES = 512;
 
-const READ_BLOCK_BYTES = 2 ** 20;
-
 export interface PlainFile extends RandomAccess {
   /** Compressed files return views of their cache, which must not be released. */
   readonly compressed: boolean;
+  readonly encrypted: boolean;
 }
 
 export interface PlainSnapshot {
@@ -45,19 +44,8 @@ export async function readSnapshot(
 ): Promise<PlainSnapshot> {
   const { length } = await openBolt(file, signal);
   const trailer = skipHashCheck ? file.size === length + TRAILER_LENGTH : hasTrailer(file.size, length, name);
-  const sha256 = createHash('sha256');
-  const sweep = createSweeper();
-  for (let at = 0; at < length; at += READ_BLOCK_BYTES) {
-    signal.throwIfAborted();
-    const block = await file.read(at, Math.min(READ_BLOCK_BYTES, length - at), signal);
-    sha256.update(block);
-    const taken = take(block);
-    if (taken !== undefined) await taken;
-    sweep(block.length);
-    if (!file.compressed) release(block);
-    progress({ step: 'read', message: `reading ${name}`, bytes: at + block.length, totalBytes: length });
-  }
-  const databaseSha256 = sha256.digest();
+  const report = (bytes: number): void => progress({ step: 'read', message: `reading ${name}`, bytes, totalBytes: length });
+  const databaseSha256 = await readAndHash(file, length, { take, report, signal });
   const written = trailer ? await file.read(length, TRAILER_LENGTH, signal) : databaseSha256;
   if (!written.equals(databaseSha256)) {
     if (skipHashCheck) return { databaseBytes: length, databaseSha256, trailer: false };
@@ -68,6 +56,33 @@ export async function readSnapshot(
     );
   }
   return { databaseBytes: length, databaseSha256, trailer };
+}
+
+interface BlockConsumer {
+  readonly take: (block: Buffer) => void | Promise<void>;
+  readonly report: (bytes: number) => void;
+  readonly signal: AbortSignal;
+}
+
+/** The disk, the hash and `take` work on different blocks at the same time. */
+async function readAndHash(file: PlainFile, databaseBytes: number, { take, report, signal }: BlockConsumer): Promise<Buffer> {
+  const returnsNewBuffers = !file.compressed && !file.encrypted;
+  const sha256 = createHasher(databaseBytes);
+  const sweep = createSweeper();
+  let bytes = 0;
+  try {
+    for await (const block of readBlocks(databaseOf(file, { databaseBytes }), signal, returnsNewBuffers)) {
+      await take(block);
+      bytes += block.length;
+      sweep(block.length);
+      // The hasher frees the buffer.
+      await sha256.update(unshared(file.compressed ? Buffer.from(block) : block));
+      report(bytes);
+    }
+    return Buffer.from(await sha256.digest(), 'hex');
+  } finally {
+    await sha256.close();
+  }
 }
 
 /**

@@ -273,3 +273,15 @@ describe('damage', () => {
     expect((await scanBytes(hostile)).recordCount).toBe(0);
   });
 });
+
+test('a database that has grown in the transaction of its second meta page is scanned in one pass', async () => {
+  const random = seeded(5);
+  const { bytes } = fileOf(randomHistory({ random, steps: 50, keys: 12 }), random, { pageSize: 1024 });
+  const [first, second] = [bytes.subarray(16, 80), bytes.subarray(1024 + 16, 1024 + 80)];
+  first.copy(second);
+  second.writeBigUInt64LE(first.readBigUInt64LE(48) + 1n, 48);
+  first.writeBigUInt64LE(first.readBigUInt64LE(40) - 1n, 40);
+  for (const meta of [first, second]) meta.writeBigUInt64LE(fnv1a64(meta.subarray(0, 56)), 56);
+  // The locations of the leaves are known only if none was read again.
+  expect((await scanBytes(bytes)).reportedTree).toBeDefined();
+});

@@ -3,7 +3,7 @@
  * Its results are therefore provisional until the tree has been walked, and overlapping runs are all scanned.
  */
 import { BRANCH, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
-import { parseMeta } from '../../boltdb/meta.ts';
+import { type Meta, parseMeta } from '../../boltdb/meta.ts';
 import { createCrc32cInstance, DATA_AT, type Crc32cInstance } from '../crc32c/program.ts';
 import type { BranchCache } from './branch-cache.ts';
 import type { LeafReader, LeafLocation } from './leaf-reader.ts';
@@ -27,7 +27,7 @@ export class PageScanner {
   readonly leaves = new LeafTable();
   readonly records: RecordTable;
   readonly branches: BranchCache;
-  /** The layout from the first meta page. If that page is invalid, nothing is scanned. */
+  /** The layout from the newer meta page. If the first one is invalid, nothing is scanned. */
   layout: { readonly pageSize: number; readonly littleEndian: boolean; readonly pages: number } | undefined;
   /** The number of leaves that this pass has summarized. They come first in `leaves`. */
   seen = 0;
@@ -86,13 +86,21 @@ export class PageScanner {
 
   /** @returns whether there is a valid meta page */
   #readLayout(): boolean {
-    if (this.#heldFrom > 0 || this.#held < META_AT + META_LENGTH) return false;
-    const meta = parseMeta(Buffer.from(this.#memory.subarray(DATA_AT + META_AT, DATA_AT + META_AT + META_LENGTH)));
-    if (meta === undefined) return false;
+    const first = this.#heldFrom === 0 ? this.#metaAt(0) : undefined;
+    if (first === undefined) return false;
+    // In a snapshot, the first page is the newer one. In a member's own file it can be either, and their lengths can differ.
+    const second = this.#metaAt(first.pageSize);
+    const meta = second?.pageSize === first.pageSize && second.txid > first.txid ? second : first;
     this.layout = { pageSize: meta.pageSize, littleEndian: meta.order.name === 'little-endian', pages: Number(meta.highWater) };
     this.#location.littleEndian = this.layout.littleEndian;
     this.#next = 2;
     return true;
+  }
+
+  #metaAt(offset: number): Meta | undefined {
+    if (this.#held < offset + META_AT + META_LENGTH) return undefined;
+    const start = DATA_AT + offset + META_AT;
+    return parseMeta(Buffer.from(this.#memory.subarray(start, start + META_LENGTH)));
   }
 
   /** Scans pages as long as their complete runs are in memory. */

@@ -35,38 +35,41 @@ export async function createDatabaseFile(path: string, expectedBytes: number): P
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     const handle = await open(path, flags, 0o600);
     await makePrivate(handle);
-    return new OpenDatabase(path, handle, expectedBytes, true);
+    return new OpenDatabase(path, handle, expectedBytes, 'created');
   } catch (error) {
     throw await diskError(error, 'create', path, expectedBytes);
   }
 }
 
-export async function openDatabaseFile(path: string): Promise<DatabaseFile & { readonly size: number }> {
+/** @param options.isScratch the file need not survive a crash, so it is never synced */
+export async function openDatabaseFile(path: string, { isScratch = false } = {}): Promise<DatabaseFile & { readonly size: number }> {
   try {
     const handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW);
     const { size } = await handle.stat();
-    return Object.assign(new OpenDatabase(path, handle, size, false), { size });
+    return Object.assign(new OpenDatabase(path, handle, size, isScratch ? 'scratch' : 'existing'), { size });
   } catch (error) {
     throw await diskError(error, 'open', path, 0);
   }
 }
 
+type FileKind = 'created' | 'existing' | 'scratch';
+
 class OpenDatabase implements DatabaseFile {
   readonly #path: string;
   readonly #handle: FileHandle;
   readonly #expectedBytes: number;
-  readonly #created: boolean;
+  readonly #kind: FileKind;
   #written = 0;
   #writtenBack = 0;
   #writeback: Promise<void> | undefined;
   #failure: Error | undefined;
   #closed = false;
 
-  constructor(path: string, handle: FileHandle, expectedBytes: number, created: boolean) {
+  constructor(path: string, handle: FileHandle, expectedBytes: number, kind: FileKind) {
     this.#path = path;
     this.#handle = handle;
     this.#expectedBytes = expectedBytes;
-    this.#created = created;
+    this.#kind = kind;
   }
 
   async write(offset: number, bytes: Buffer): Promise<void> {
@@ -131,7 +134,7 @@ class OpenDatabase implements DatabaseFile {
     await this.#writeback;
     if (!this.#closed) await this.#handle.close().catch(() => undefined);
     this.#closed = true;
-    if (this.#created) await unlink(this.#path).catch(() => undefined); // the caller reports the first error
+    if (this.#kind === 'created') await unlink(this.#path).catch(() => undefined); // the caller reports the first error
   }
 
   #failed(operation: string): (error: unknown) => Promise<never> {
@@ -147,7 +150,7 @@ class OpenDatabase implements DatabaseFile {
 
   /** After a failed fsync the kernel marks the lost pages as clean. A second fsync would succeed and prove nothing. */
   async #sync(sync = () => this.#handle.datasync()): Promise<void> {
-    if (this.#failure !== undefined) return;
+    if (this.#failure !== undefined || this.#kind === 'scratch') return;
     try {
       await sync();
     } catch (error) {

@@ -1,11 +1,10 @@
 /** Lets a source build its database in place, then reads it once for both the hash and the integrity scan. */
 import { createHash } from 'node:crypto';
+import { readBlocks } from '../../archive/file-access.ts';
 import { createSweeper } from '../../archive/free-memory.ts';
 import { createHashThread } from '../../archive/hash-thread.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { InPlaceDatabase, DatabaseRead, RestoreSource } from '../types.ts';
-
-const BLOCK_BYTES = 2 ** 20;
 
 /** Starting a thread costs as much as hashing 50 MiB. */
 const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;
@@ -23,12 +22,8 @@ export async function buildAndRead(
   const sha256 = databaseBytes < HASH_THREAD_MIN_BYTES ? undefined : createHashThread();
   const inlineHash = createHash('sha256');
   const sweep = createSweeper();
-  const read = (at: number): Promise<Buffer> => access.read(at, Math.min(BLOCK_BYTES, databaseBytes - at), signal);
   try {
-    let next = read(0);
-    for (let at = 0; at < databaseBytes; at += BLOCK_BYTES) {
-      const block = await next;
-      if (at + BLOCK_BYTES < databaseBytes) (next = read(at + BLOCK_BYTES)).catch(() => undefined); // awaited in the next iteration
+    for await (const block of readBlocks(access, signal)) {
       onBlock(block);
       sweep(block.length);
       if (sha256 === undefined) {

@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { readBlocks } from '../../archive/file-access.ts';
 import { createSweeper } from '../../archive/free-memory.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
@@ -15,8 +16,6 @@ import { readBucketEntries, membershipEdits, type SmallBucket } from './cluster.
 import { openDatabaseFile, type DatabaseFile } from './file.ts';
 
 export type DatabaseStats = Pick<BuiltDatabase, 'revision' | 'compactRevision' | 'hash' | 'keyCount' | 'kubernetes'>;
-
-const BLOCK_BYTES = 2 ** 20;
 
 /**
  * Measures a database that etcdutl built, and repairs it: etcdctl 3.4 leaves the members of the old cluster in it, and
@@ -77,12 +76,13 @@ export async function scanDatabaseFile(file: RandomAccess, options: DatabaseScan
   const scan = await createIntegrityScan({ scratch: inspectScratch(scratchDirectory, { encrypted }), seed: randomInt(2 ** 32), onCleared });
   try {
     const sweep = createSweeper();
-    for (let at = 0; at < file.size; at += BLOCK_BYTES) {
-      const block = await file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
+    let done = 0;
+    for await (const block of readBlocks(file, signal)) {
       scan.write(block);
+      done += block.length;
       sweep(block.length);
       release(block);
-      onBytes?.(Math.min(file.size, at + BLOCK_BYTES));
+      onBytes?.(done);
     }
     return await computeStats(await scan.finish(file, signal), undefined, signal);
   } finally {

@@ -15,8 +15,8 @@ import { minimalEnvironment } from '../etcd-binaries.ts';
  * drill would never finish on a busy host. If memory runs out, the kernel kills the child first (oom_score_adj,
  * proc(5)).
  */
-const SCRIPT = `pidfile=$1; shift
-{ echo 10 >/proc/self/autogroup; echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null
+const SCRIPT = `pidfile=$1; niceness=$2; shift 2
+{ echo "$niceness" >/proc/self/autogroup; echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null
 IFS= read -r go || exit 0
 exec 3<&0 </dev/null
 "$@" 3<&- &
@@ -44,9 +44,21 @@ export interface GuardedProcess {
   stop(): Promise<void>;
 }
 
-/** @param directory the working directory of the child, by default that of this process */
-export async function startGuarded(command: string, args: readonly string[], pidFile: string, directory?: string): Promise<GuardedProcess> {
-  const child = spawn(SHELL, ['-c', SCRIPT, 'sh', pidFile, command, ...args], {
+interface GuardOptions {
+  /** The working directory of the child, by default that of this process. */
+  readonly directory?: string;
+  /** An operator waits for the child, so it keeps the priority of this process. */
+  readonly isUrgent?: boolean;
+}
+
+export async function startGuarded(
+  command: string,
+  args: readonly string[],
+  pidFile: string,
+  { directory, isUrgent = false }: GuardOptions = {},
+): Promise<GuardedProcess> {
+  const niceness = isUrgent ? '0' : '10';
+  const child = spawn(SHELL, ['-c', SCRIPT, 'sh', pidFile, niceness, command, ...args], {
     cwd: directory,
     // In its own session the child does not receive Ctrl-C. This process stops it in an orderly way.
     detached: true,
@@ -65,7 +77,7 @@ export async function startGuarded(command: string, args: readonly string[], pid
   } catch (error) {
     throw spawnError(error);
   }
-  await lowerPriority(child);
+  if (!isUrgent) await lowerPriority(child);
   child.stdin.write('begin\n');
   return { output: () => output, code: () => code, exited, stop: () => stop(child, exited, () => code) };
 }

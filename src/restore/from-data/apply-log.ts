@@ -35,7 +35,7 @@ const QUOTA_BYTES = 8 * 2 ** 30;
  */
 export async function applyLog(request: ApplyRequest): Promise<void> {
   const { binary, directory, database, until, signal, onProgress } = request;
-  const etcd = await startGuarded(binary.path, argumentsFor(request), join(directory, PID_FILE), directory);
+  const etcd = await startGuarded(binary.path, argumentsFor(request), join(directory, PID_FILE), { directory, isUrgent: true });
   try {
     let applied = 0;
     for (let since = performance.now(); applied < until;) {

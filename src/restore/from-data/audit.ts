@@ -9,7 +9,7 @@ import { readLeaseIds } from '../../mvcc/leases.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { isTombstone } from '../../mvcc/revision.ts';
 import type { SnapshotSummary } from '../snapshot-summary.ts';
-import { explains, readNewestWrites, type StoredWrite } from './continuity.ts';
+import { explains, type NewestWrites, readNewestWrites, type StoredWrite } from './continuity.ts';
 import { type EntryWrites, holds, type Transaction, transactionOf, writesOf } from './entry-writes.ts';
 import { LogIndex } from './log-index.ts';
 import { type RaftLog, readEntries } from './raft-log.ts';
@@ -18,6 +18,8 @@ export interface AuditedDatabase {
   readonly db: Bolt;
   readonly summary: SnapshotSummary;
   readonly applied: number;
+  /** Set if the caller has read them. */
+  readonly newest?: NewestWrites;
 }
 
 /** Only this many entries without a record are evaluated. The first write that a database lacks comes early. */
@@ -74,14 +76,14 @@ function findWrongLease(summary: SnapshotSummary, index: LogIndex, stored: Reado
  * entry may have had an effect. Those entries all saw the final state, so their conditions can be evaluated.
  */
 export async function findWrongEnd(
-  { db, summary }: Omit<AuditedDatabase, 'applied'>,
+  { db, summary, newest }: Omit<AuditedDatabase, 'applied'>,
   index: LogIndex,
   leases: ReadonlySet<bigint>,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const { log, applied, coveredFrom } = index;
   const { revision, compactRevision } = summary.head;
-  const { revisions } = await readNewestWrites(db.file, signal);
+  const { revisions } = newest ?? (await readNewestWrites(db.file, signal));
   // Without a record of its last revision, the database has not changed since it was compacted.
   const last = revisions[0]?.revision === revision ? revisions[0] : undefined;
   const leaseOf = ({ key }: StoredWrite): bigint | undefined =>

@@ -3,7 +3,7 @@
  * the same names and token keeps the ID, and counts entries and terms again. The log also holds the entries up to the
  * database's index, so their writes are compared with the newest records of the database.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { type OpenFile, openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
@@ -133,7 +133,7 @@ export async function compareWrites(
 }
 
 export function digestOf(value: Buffer): string {
-  return createHash('sha256').update(value).digest('base64');
+  return hash('sha256', value, 'base64');
 }
 
 export function explains({ puts, deletions, revokedLease }: EntryWrites, { key, digest, lease }: StoredWrite): boolean {

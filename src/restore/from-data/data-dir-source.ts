@@ -206,15 +206,15 @@ async function checkDatabase(
     throw historyBroken(`it is empty, but the member has a raft snapshot at entry ${log.snapshot.index}`);
   await scanFile(database, context, options.path);
   return withFile(database, async (file) => {
-    const newest = await readNewestWrites(file, signal);
+    const db = await openBolt(readAhead(file), signal);
+    const newest = await readNewestWrites(db.file, signal);
     const found = log.entries.length === 0 ? undefined : await checkContinuity(wal, applied, { summary, newest }, signal);
     if (found?.kind === 'other')
       throw new UnusableDatabase('refused', `the raft log in ${wal} belongs to a different history than ${database}: ${found.reason}`, {
         hint: `check --from-wal-dir, apply the log to a backup with --onto, or restore the database alone (\`${command('etcd-warden', 'restore', database)}\`). Nothing was changed`,
       });
     const wholeLog = await readRaftLog(wal, 0, signal);
-    const db = await openBolt(readAhead(file), signal);
-    return typeof wholeLog === 'string' ? [] : await auditDatabase({ db, summary, applied }, wholeLog, signal);
+    return typeof wholeLog === 'string' ? [] : await auditDatabase({ db, summary, applied, newest }, wholeLog, signal);
   });
 }
 

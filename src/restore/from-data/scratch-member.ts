@@ -74,7 +74,7 @@ export async function makeScratchMember({ dataDir, database, applied, log, minor
 }
 
 async function editMembers(path: string, { index }: LogPosition, signal: AbortSignal): Promise<void> {
-  const file = await openDatabaseFile(path);
+  const file = await openDatabaseFile(path, { isScratch: true });
   try {
     const access = file.access(file.size);
     const db = await openBolt(access, signal);
@@ -95,7 +95,7 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
 
 /** Replaces small buckets of a database in the scratch directory. */
 export async function replaceBuckets(path: string, buckets: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
-  const file = await openDatabaseFile(path);
+  const file = await openDatabaseFile(path, { isScratch: true });
   try {
     const { bytes } = await editBuckets(file.access(file.size), buckets, file, signal);
     // A file may be longer than its database, as it is when etcd writes it.
