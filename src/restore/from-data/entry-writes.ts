@@ -152,14 +152,20 @@ function putOf(put: Message): Put {
 
 export class Message {
   readonly #numbers = new Map<number, bigint>();
-  readonly #bytes: (readonly [field: number, value: Buffer])[] = [];
+  readonly #bytes = new Map<number, Buffer[]>();
 
   constructor(bytes: Buffer) {
     readFields({ bytes, at: 0, what: 'a raft log entry' }, (field, tag, cursor) => {
       if ((tag & 7) === VARINT) this.#numbers.set(field, readInt64(cursor));
-      else if ((tag & 7) === BYTES) this.#bytes.push([field, readBytes(cursor)]);
+      else if ((tag & 7) === BYTES) this.#addBytes(field, readBytes(cursor));
       else skipValue(cursor, tag);
     });
+  }
+
+  #addBytes(field: number, value: Buffer): void {
+    const earlier = this.#bytes.get(field);
+    if (earlier === undefined) this.#bytes.set(field, [value]);
+    else earlier.push(value);
   }
 
   number(field: number): bigint {
@@ -167,7 +173,7 @@ export class Message {
   }
 
   all(field: number): Buffer[] {
-    return this.#bytes.flatMap(([number, value]) => (number === field ? [value] : []));
+    return this.#bytes.get(field) ?? [];
   }
 
   bytes(field: number): Buffer {

@@ -62,7 +62,7 @@ export async function replayOntoTree(tree: Bolt, attempt: Attempt): Promise<Repl
     const newest = await readNewestWrites(db.file, signal);
     const continuity = await checkContinuity(walDirectoryIn(options), applied, { summary, newest }, signal);
     if (continuity.kind !== 'same') throw historyBroken(continuity.reason);
-    await auditDatabase({ db, summary, applied }, wholeLog, signal);
+    await auditDatabase({ db, summary, applied, newest }, wholeLog, signal);
   });
   return replay(base, attempt);
 }
