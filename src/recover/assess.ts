@@ -10,6 +10,7 @@ import { DEFAULT_REVISION_BUMP } from '../restore/database/revision-bump.ts';
 import { refused } from '../restore/errors.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
 import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
+import { leaseWarningsOf } from '../restore/lease-warning.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
@@ -151,6 +152,7 @@ export async function proposeRebuild(
         ...skipped,
         ...hostWarnings,
         ...login,
+        ...leaseWarningsOf(built.source),
         ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),
       ],
     };

@@ -2,6 +2,7 @@
 import type { JobContext } from '../../context.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
+import { leaseWarningsOf } from '../lease-warning.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
@@ -47,7 +48,7 @@ export async function runRestore(
     const [refusal, ...others] = prepared.refusals;
     for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
     if (refusal !== undefined) throw refusal;
-    for (const text of [...prepared.notes, ...warnings]) run.note(text);
+    for (const text of [...prepared.notes, ...warnings, ...leaseWarningsOf(source)]) run.note(text);
     let loss: LossAccount | null = null;
     if (old.paths.length > 0) {
       const { readRestoreLoss } = await import('../loss/prepared.ts');

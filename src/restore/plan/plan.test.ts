@@ -528,6 +528,11 @@ describe('the revision bump', () => {
 describe('the warnings of a plan', () => {
   const warned = (changes: Partial<PlanInput>, members?: string): string => planRestore(plannedInput(changes, members)).warnings.join('\n');
 
+  test('say that keys with a lease return, except for Kubernetes', () => {
+    expect(warned({ source: plannedSource({ kubernetes: false }) })).toMatch(/keys with a lease return.*--without/);
+    expect(warned({ source: plannedSource({ kubernetes: true }) })).not.toContain('with a lease');
+  });
+
   test('report why the backup is suspect, and its alarms', () => {
     expect(warned({ source: plannedSource({ suspect: 'no member agreed', alarms: ['CORRUPT', 'NOSPACE'] }) })).toMatch(
       /suspect: no member agreed[^]*CORRUPT alarm was active[^]*NOSPACE alarm was active/u,
