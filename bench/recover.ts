@@ -5,10 +5,11 @@
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import type { ProcedureOutcome } from '../src/member/procedure.ts';
 import { Cluster } from '../test/support/nodes/cluster.ts';
 import { SHARED, startNetwork } from '../test/support/nodes/network.ts';
 import type { KubeNode } from '../test/support/nodes/node.ts';
-import { recover, untilWaiting } from '../test/support/nodes/recovery.ts';
+import { recover, type RecoverOptions, untilWaiting } from '../test/support/nodes/recovery.ts';
 import { keptNetwork, WORKSTATION_S3 } from '../test/support/nodes/shared.ts';
 import { until } from '../test/support/processes.ts';
 import { program } from '../tools/programs.ts';
@@ -50,14 +51,17 @@ export async function benchRecover({
 
 async function benchKubeadm(cluster: Cluster, rounds: number): Promise<boolean> {
   const candidates = [
-    { name: 'recover', run: withRecover, times: [] as Times[] },
-    { name: 'by hand, from a snapshot', run: byHand, times: [] as Times[] },
+    { name: 'recover; --join once the API server is ready', run: () => withRecover(cluster, 'ready'), times: [] as Times[] },
+    { name: 'by hand, from a snapshot', run: () => byHand(cluster), times: [] as Times[] },
+    { name: 'recover; --join after it has exited', run: () => withRecover(cluster, 'exited'), times: [] as Times[] },
   ];
   for (const name of ['etcdctl', 'etcdutl'] as const) await cluster.network.copyIn(program(name, '3.7'), `${SHARED}/bench/${name}`);
   for (let round = 0; round < rounds; round++)
-    for (const { run, times } of round % 2 === 0 ? candidates : candidates.toReversed()) {
+    for (const { name, run, times } of round % 2 === 0 ? candidates : candidates.toReversed()) {
       await loseQuorum(cluster);
-      times.push(await run(cluster));
+      const took = await run();
+      times.push(took);
+      console.log(`${name}: ready after ${took.readySeconds.toFixed(1)} s, three voters after ${took.votersSeconds.toFixed(1)} s`);
     }
   const medians = candidates.map(({ times }) => ({
     readySeconds: summarize(times.map((each) => each.readySeconds)).median,
@@ -97,16 +101,27 @@ function readyOn({ address }: KubeNode): string {
 
 const THREE_VOTERS = `[ "$(${ETCDCTL} member list | grep -c ' started, .*false$')" = 3 ]`;
 
-/** The clock starts at the question, after which the command writes its journal. */
-async function withRecover({ nodes: [first, ...others] }: Cluster): Promise<Times> {
-  const recovered = recover(first, ['--lost', 'n2,n3', '--from', STORE], { env });
+/**
+ * The clock starts at the question, after which the command writes its journal.
+ * @param joinsWhen `ready` is the order of the script. `exited` also waits for the first backup and the last checks
+ */
+async function withRecover({ nodes: [first, ...others] }: Cluster, joinsWhen: 'ready' | 'exited'): Promise<Times> {
+  const recovered = recoverAndShowSteps(first, ['--lost', 'n2,n3', '--from', STORE], { env });
   await Promise.race([recovered, untilWaiting(first)]);
   const startedMs = performance.now();
   const readySeconds = await secondsUntil(startedMs, first, readyOn(first));
-  await recovered;
-  const joined = Promise.all(others.map((node) => recover(node, ['--join', first.address])));
-  const [votersSeconds] = await Promise.all([secondsUntil(startedMs, first, THREE_VOTERS), joined]);
+  if (joinsWhen === 'exited') await recovered;
+  const joined = Promise.all(others.map((node) => recoverAndShowSteps(node, ['--join', first.address])));
+  const [votersSeconds] = await Promise.all([secondsUntil(startedMs, first, THREE_VOTERS), joined, recovered]);
   return { readySeconds, votersSeconds };
+}
+
+async function recoverAndShowSteps(node: KubeNode, args: readonly string[], options?: RecoverOptions): Promise<void> {
+  const startedMs = performance.now();
+  const { steps } = JSON.parse(await recover(node, [...args, '--json'], options)) as ProcedureOutcome;
+  const seconds = (ms: number): string => (ms / 1000).toFixed(1);
+  const shown = steps.map(({ step, tookMs }) => `${step} ${seconds(tookMs)}`);
+  console.log(`  ${node.name}, ${seconds(performance.now() - startedMs)} s with its checks: ${shown.join(', ')}`);
 }
 
 /** Without an API server, the kubelet stops no pod, so the script ends the processes itself. */

@@ -26,7 +26,7 @@ export interface ChangeOptions {
 
 const RETRY_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 15_000;
-const POLL_MS = 500;
+const POLL_MS = 200;
 /** Rejections that clear without intervention. */
 const TRANSIENT_CODES = new Set<WardenError['code']>(['peers-not-connected', 'learner-behind']);
 

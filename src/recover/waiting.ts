@@ -121,7 +121,7 @@ async function claimCluster(journal: RebuildJournal, context: RecoverContext): P
   try {
     const claimedMs = performance.now();
     const stores = await publishClaim(inputs.stores, cluster.name, claim, context);
-    for (let stored = await listRecoveries(stores, cluster.name, context); ; await wait(POLL_MS, signal)) {
+    for (let stored = await listRecoveries(stores, cluster.name, context); ; await wait(pauseSince(claimedMs), signal)) {
       const heldMs = performance.now() - claimedMs;
       const { gate } = await probeOthers(journal, { stored }, context);
       if (gate.action === 'outwait' && heldMs < GIVE_WAY_MS) {
@@ -141,6 +141,12 @@ async function claimCluster(journal: RebuildJournal, context: RecoverContext): P
   } finally {
     await close?.();
   }
+}
+
+/** The last probe starts when the hold ends, not up to a poll later. */
+function pauseSince(claimedMs: number): number {
+  const leftMs = Math.ceil(claimedMs + HOLD_MS - performance.now());
+  return leftMs > 0 ? Math.min(leftMs, POLL_MS) : POLL_MS;
 }
 
 async function nextClaim(journal: RebuildJournal, { now }: RecoverContext): Promise<Claim> {

@@ -86,7 +86,8 @@ const POLICIES = {
 } as const;
 
 const LOCK_WAIT_TIMEOUT_MS = 10 * 60_000;
-const LOCK_POLL_INTERVAL_MS = 2_000;
+/** A waiter polls after a quarter of the time that it has waited, because a membership change holds the lock only briefly. */
+const LOCK_POLL = { share: 0.25, minMs: 200, maxMs: 2_000 };
 
 export interface ClusterLockOptions {
   readonly work: keyof (typeof POLICIES)['busy'];
@@ -171,7 +172,8 @@ export class ClusterLock {
     if (this.#coordination === undefined) return;
     const { work, purpose, ttlSeconds, manual, progress } = this.#options;
     const policy = manual === true ? 'wait' : POLICIES.busy[work];
-    const deadlineMs = performance.now() + LOCK_WAIT_TIMEOUT_MS;
+    const startedMs = performance.now();
+    const deadlineMs = startedMs + LOCK_WAIT_TIMEOUT_MS;
     for (;;) {
       const result = await this.#coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
       if (result.outcome === 'held') return this.#hold(result.lock);
@@ -181,7 +183,8 @@ export class ClusterLock {
         throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
       progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
-      await sleep(LOCK_POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      const pauseMs = Math.max(LOCK_POLL.minMs, (performance.now() - startedMs) * LOCK_POLL.share);
+      await sleep(Math.min(pauseMs, LOCK_POLL.maxMs), undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   }
 

@@ -29,10 +29,10 @@ export { heldPathOf, manifestOf };
 export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** Without etcd, an API server would drain its requests for over a minute. It keeps no state. */
-export const CONTROL_PLANE_GRACE_MS = 2_000;
+export const CONTROL_PLANE_GRACE_MS = 500;
 /** etcd hands over its leadership first. Its WAL makes a kill safe. */
 const ETCD_GRACE_MS = 10_000;
-/** The container runtime may still be starting a container for the stopped kubelet. */
+/** The container runtime may still be starting a container for the stopped kubelet, unless that pod's container runs. */
 const QUIET_MS = 1_000;
 const EXIT_TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
@@ -110,7 +110,10 @@ async function stopPods(pods: readonly string[], findPids: () => Promise<number[
     await moveManifests(pods, heldPathOf);
     const signaledMs = new Map<number, number>();
     const startedMs = performance.now();
-    for (let pids = await findPids(); pids.length > 0 || performance.now() - startedMs < QUIET_MS; pids = await findPids()) {
+    const running = await findPids();
+    const mayBeStarting = !isOurs || running.length !== pods.length;
+    const quietMs = mayBeStarting ? QUIET_MS : 0;
+    for (let pids = running; pids.length > 0 || performance.now() - startedMs < quietMs; pids = await findPids()) {
       const nowMs = performance.now();
       if (nowMs - startedMs > EXIT_TIMEOUT_MS)
         throw new WardenError(
