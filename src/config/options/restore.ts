@@ -87,7 +87,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.etcd',
     format: 'text',
-    computed: '`etcd` on the PATH',
+    computed: '`etcd` on the PATH, else that of a unit',
     doc: 'Path to the etcd binary for drills. If this binary cannot start on the backup, the drill counts as not done. Without any etcd binary, the drill only checks the restored files. `restore --from-data-dir` also uses it, to replay the WAL of a member.',
     example: '/usr/local/bin/etcd',
     flag: 'drill-etcd',
