@@ -66,10 +66,10 @@ export function openMaintenanceClient(access: ClusterAccess, options: { readonly
         return undefined;
       }
     },
-    /** A linearizable read. @throws WardenError `permission-denied` and any other error of a call */
-    exists: (key: string, signal?: AbortSignal): Promise<boolean> =>
-      onKey('read', key, signal, async ({ call }) => (await call(RANGE_PAGE, { key: Buffer.from(key), countOnly: true })).count > 0n),
-    /** A linearizable read. @throws WardenError as `exists` */
+    /** A linearizable read. Undefined if the key does not exist. @throws WardenError `permission-denied` and any other error of a call */
+    readModRevision: (key: string, signal?: AbortSignal): Promise<bigint | undefined> =>
+      onKey('read', key, signal, async (attempt) => (await readKey(attempt, key))?.modRevision),
+    /** A linearizable read. @throws WardenError as `readModRevision` */
     readKey: (key: string, signal?: AbortSignal): Promise<string | undefined> =>
       onKey('read', key, signal, async (attempt) => (await readKey(attempt, key))?.value.toString()),
     /** @throws WardenError `no-space`, `permission-denied` and any other error of a call */

@@ -14,6 +14,7 @@ import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { isKubernetesCompacting } from '../planner/compaction.ts';
 import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
 import type { Observation } from '../types.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
@@ -80,12 +81,12 @@ export function openObserver(options: ObserverOptions): Observer {
     const clusterId = hex(view.clusterId);
     const past = options.past(clusterId);
     const context = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
-    const [observed, alarms, compactRevision, kubernetes] = await Promise.all([
+    const [observed, alarms, compactRevision, kubernetesKey] = await Promise.all([
       Promise.all(probeTargetsOf(view).map((one) => probeMember(one, context, signal))),
       fetchAlarms(access, view, signal),
       view.quorum ? maintenanceClient.compactRevision(signal) : undefined,
       // A namespace hides the key of Kubernetes.
-      view.quorum && view.proxy?.namespaced !== true ? detectKubernetes(maintenanceClient, notes, signal) : undefined,
+      view.quorum && view.proxy?.namespaced !== true ? readKubernetesKey(maintenanceClient, notes, signal) : undefined,
     ]);
     // Finding the disks reads a file for every process, which a healthy cluster does not need.
     const isDue = ({ state }: ObservedMember): boolean =>
@@ -102,16 +103,18 @@ export function openObserver(options: ObserverOptions): Observer {
     const { window } = cluster.maintenance;
     const recorded = options.disagreement();
     const { open, nextMs } = windowAt(window, nowMs);
+    const revision = newest(members.map((member) => member.revision)) ?? 0n;
+    const marks = options.marks(clusterId);
     const state: ClusterState = {
       nowMs,
       clusterId,
       members,
       alarms,
-      revision: newest(members.map(({ revision }) => revision)) ?? 0n,
+      revision,
       // A compaction that one member has applied will reach all members.
       compactRevision: compactRevision ?? newest(observed.map((one) => one.compactRevision)),
-      kubernetes,
-      marks: options.marks(clusterId),
+      kubernetes: kubernetesKey && isKubernetesCompacting(kubernetesKey.modRevision, { marks, revision, nowMs }),
+      marks,
       disagreement: disagreementOf(view, recorded),
       window: { configured: window !== undefined, open, nextMs },
       lock: options.lock(),
@@ -162,9 +165,14 @@ function alarmStates(alarms: readonly Alarm[]): AlarmState[] {
   return alarms.map(({ type, memberId }) => ({ type, memberId: hex(memberId) }));
 }
 
-async function detectKubernetes(maintenanceClient: MaintenanceClient, notes: string[], signal: AbortSignal): Promise<boolean | undefined> {
+/** Returns undefined if the key cannot be read. */
+async function readKubernetesKey(
+  maintenanceClient: MaintenanceClient,
+  notes: string[],
+  signal: AbortSignal,
+): Promise<{ readonly modRevision: bigint | undefined } | undefined> {
   try {
-    return await maintenanceClient.exists(KUBERNETES_KEY, signal);
+    return { modRevision: await maintenanceClient.readModRevision(KUBERNETES_KEY, signal) };
   } catch (error) {
     if (signal.aborted) throw error;
     notes.push(`cannot determine whether Kubernetes compacts this cluster: ${asError(error).message}`);

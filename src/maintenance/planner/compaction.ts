@@ -13,8 +13,8 @@ import { isCompacted, type View } from './view.ts';
 /** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
 const MIN_REVISIONS = 1000n;
 const MIN_FRACTION_DIVISOR = 10n;
-/** etcd's auto-compaction runs every few minutes or hours, so an older compaction was a manual one. */
-const MANUAL_COMPACTION_AGE_MS = 24 * 3_600_000;
+/** Automatic compactions run every few minutes or hours. After this long without one, nothing compacts the cluster. */
+const STALE_COMPACTION_MS = 24 * 3_600_000;
 
 export function routineCompaction(view: View): Decision {
   const { policy, state } = view;
@@ -139,18 +139,30 @@ function leftToOthers({ policy, state }: View): Check | undefined {
   const hint = 'set `maintenance.compaction: on` to compact anyway';
   const kubernetes = kubernetesText(state);
   if (kubernetes !== undefined) return refused('kubernetes-compacts', kubernetes, { hint });
-  const { compactRevision, revision: newest, marks, past, nowMs } = state;
+  const { compactRevision, past } = state;
   if (compactRevision === undefined) {
     const message = 'cannot read the compacted revision, so it is unknown whether etcd compacts automatically';
     return refused('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
   }
   const ours = past.compaction?.revision ?? 0n;
-  const isStale = marks.some(
-    ({ timeMs, revision }) => revision >= compactRevision && revision <= newest && nowMs - timeMs >= MANUAL_COMPACTION_AGE_MS,
-  );
-  if (compactRevision <= ours || isStale) return undefined;
+  if (compactRevision <= ours || isStale(compactRevision, state)) return undefined;
   const message = `etcd or another client compacts this cluster: the compacted revision is ${compactRevision}, and etcd-warden compacted up to ${ours}`;
   return refused('etcd-compacts', message, { hint });
+}
+
+type Timeline = Pick<ClusterState, 'marks' | 'revision' | 'nowMs'>;
+
+/**
+ * The API server rewrites `compact_rev_key` before each compaction, and never deletes it.
+ * @param modRevision that of the key; undefined if it does not exist
+ */
+export function isKubernetesCompacting(modRevision: bigint | undefined, timeline: Timeline): boolean {
+  return modRevision !== undefined && !isStale(modRevision, timeline);
+}
+
+/** Whether the cluster had reached this revision a day ago. Marks above the current revision are from before a rollback. */
+function isStale(revision: bigint, { marks, revision: newest, nowMs }: Timeline): boolean {
+  return marks.some((mark) => mark.revision >= revision && mark.revision <= newest && nowMs - mark.timeMs >= STALE_COMPACTION_MS);
 }
 
 function keepText(keep: Keep): string {

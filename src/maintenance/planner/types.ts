@@ -136,7 +136,7 @@ export interface ClusterState {
   readonly revision: bigint;
   /** Undefined if no member reports it. */
   readonly compactRevision: bigint | undefined;
-  /** Kubernetes compacts this cluster. Undefined if its key compact_rev_key could not be read. */
+  /** Kubernetes compacts this cluster: compact_rev_key exists, and is not stale. Undefined if the key could not be read. */
   readonly kubernetes: boolean | undefined;
   /** Oldest first. */
   readonly marks: readonly RevisionMark[];

@@ -106,9 +106,9 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   test('our own keys can be written, read and found, and a test write leaves no key behind', async () => {
     await maintenanceClient.writeKey('/etcd-warden/test', 'x');
     expect(await maintenanceClient.readKey('/etcd-warden/test')).toBe('x');
-    expect(await maintenanceClient.exists('/etcd-warden/test')).toBe(true);
+    expect(await maintenanceClient.readModRevision('/etcd-warden/test')).toBeGreaterThan(0n);
     await maintenanceClient.provePut('/etcd-warden/probe');
-    expect(await maintenanceClient.exists('/etcd-warden/probe')).toBe(false);
+    expect(await maintenanceClient.readModRevision('/etcd-warden/probe')).toBeUndefined();
     expect(await maintenanceClient.readKey('/etcd-warden/probe')).toBeUndefined();
   });
 });
@@ -145,7 +145,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     await withClients(cluster.access({ user: 'warden', password: () => 'secret' }), async (_, maintenanceClient) => {
       expect(await maintenanceClient.compactRevision()).toBeGreaterThan(0n);
       await maintenanceClient.provePut('/etcd-warden/probe');
-      await expect(maintenanceClient.exists('compact_rev_key')).rejects.toMatchObject({
+      await expect(maintenanceClient.readModRevision('compact_rev_key')).rejects.toMatchObject({
         code: 'permission-denied',
         message: 'user warden may not read compact_rev_key',
         hint: 'etcdctl role grant-permission ROLE read compact_rev_key',

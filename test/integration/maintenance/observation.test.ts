@@ -27,9 +27,13 @@ interface ProbeOptions {
   readonly access?: Partial<ClusterAccess>;
   readonly maintenance?: Partial<MaintenanceConfig>;
   readonly signal?: AbortSignal;
+  readonly marks?: Observation['state']['marks'];
 }
 
-async function probe(cluster: Pick<Cluster, 'access'>, { access: changes, maintenance, signal }: ProbeOptions = {}): Promise<Observation> {
+async function probe(
+  cluster: Pick<Cluster, 'access'>,
+  { access: changes, maintenance, signal, marks = [] }: ProbeOptions = {},
+): Promise<Observation> {
   const access = cluster.access(changes);
   const maintenanceClient = openMaintenanceClient(access);
   const observer = openObserver({
@@ -47,7 +51,7 @@ async function probe(cluster: Pick<Cluster, 'access'>, { access: changes, mainte
     access,
     maintenanceClient,
     past: () => EMPTY_PAST,
-    marks: () => [],
+    marks: () => marks,
     disagreement: () => undefined,
     lock: () => ({ state: 'unasked', detail: undefined, elected: false }),
     now: () => new Date(),
@@ -160,6 +164,16 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', '--physical', String(revision)]);
     expect((await probe(cluster)).state).toMatchObject({ kubernetes: true, compactRevision: revision });
+  });
+
+  test('the key of Kubernetes does not count after a day without a change, until it changes again', async () => {
+    await cluster.etcdctl(['put', 'compact_rev_key', '1']);
+    const revision = await cluster.revision();
+    const isDetected = async (hoursAgo: number): Promise<boolean | undefined> =>
+      (await probe(cluster, { marks: [{ revision, timeMs: Date.now() - hoursAgo * 3_600_000 }] })).state.kubernetes;
+    expect([await isDetected(23), await isDetected(25)]).toEqual([true, false]);
+    await cluster.etcdctl(['put', 'compact_rev_key', '2']);
+    expect(await isDetected(25)).toBe(true);
   });
 
   test('alarms are reported with their member', async () => {
