@@ -8,7 +8,7 @@ import { reportMaintenance } from '../maintenance/status.ts';
 import { clusterOf } from '../store/stores.ts';
 import { nextText } from './output/steps.ts';
 import { chosenCluster } from './selection.ts';
-import { clusterFindings } from './status/findings.ts';
+import { probedFindings } from '../doctor/assessment/probed.ts';
 import type { CommandResult, Invocation } from './command.ts';
 
 /** @param knownView the latest cluster probe, if it included reads */
@@ -21,7 +21,7 @@ export async function withNextSteps(
   try {
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     const view = knownView ?? (await probeCluster(accessOf(cluster), { signal, logger, reads: true }));
-    const findings = clusterFindings(view);
+    const findings = probedFindings(view);
     const maintenance = () => reportMaintenance(cluster, context, { view });
     const facts = await collectAdviceFacts({ cluster, view, context, maintenance }, findings);
     return { ...result, text: [result.text, nextText(nextSteps(advise(findings, facts)))] };

@@ -217,11 +217,19 @@ class Daemon {
       ...this.#discovery.dismissed,
     ]);
     const findings = new Map(statuses.map((status) => [status.cluster, this.#findingsOf(status)]));
-    this.#findingMetrics.update(new Map([...findings, ['', ownFindings(ready)]]));
     const advised = statuses.map((status) => [status.cluster, this.#advise(findings.get(status.cluster) ?? [], status)] as const);
     const { isFirstScanPending } = this.#discovery;
     const conditions = conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending });
     this.#notifications.update(conditions, (cluster) => activeClusters.has(cluster));
+  }
+
+  /** Runs for each scrape, so that the alerts match /readyz even while the scheduler is stuck. */
+  #exportHealth(): void {
+    const statuses = this.#statuses();
+    const ready = this.#ready(statuses);
+    const findings = statuses.map((status) => [status.cluster, this.#findingsOf(status)] as const);
+    this.#findingMetrics.update(new Map([...findings, ['', ownFindings(ready)]]));
+    this.#metrics.set('etcd_warden_ready', {}, ready.ready ? 1 : 0);
   }
 
   /** A bug in the evaluation must not stop the backups. */
@@ -344,7 +352,7 @@ class Daemon {
       volume: pod && (async () => (await import('../platform/sidecar/volume.ts')).readVolume(pod)),
       ready: () => this.#ready(),
       metrics: async () => {
-        this.#metrics.set('etcd_warden_ready', {}, this.#ready().ready ? 1 : 0); // This matches the current /readyz response.
+        this.#exportHealth();
         return { contentType: this.#metrics.contentType, body: await this.#metrics.text() };
       },
       page: () => this.#page(),

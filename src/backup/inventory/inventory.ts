@@ -133,7 +133,7 @@ export function verificationPolicy({ verify }: ClusterConfig, now: Date): Verifi
   return cron === undefined ? undefined : { everyMs: verify.everyMs, intervalMs: runGaps(cron, now).longestMs };
 }
 
-interface InventoryOptions {
+export interface InventoryOptions {
   readonly policy: RetentionConfig;
   /** Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;
@@ -276,7 +276,7 @@ function isVerified({ copies }: Backup, store: string): boolean {
   return copies.some((copy) => copy.store === store && copy.verified);
 }
 
-export function newestReadable(backups: readonly Backup[]): string | undefined {
+function newestReadable(backups: readonly Backup[]): string | undefined {
   return backups.findLast(({ manifest: { kubernetes } }) => {
     const { configuration, keys = [] } = kubernetes ?? {};
     return configuration?.stored === 'yes' && keys.every(({ fault }) => fault === undefined);

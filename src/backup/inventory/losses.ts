@@ -56,6 +56,11 @@ export function lossesSince(before: StoreContents, listing: Listing, policy: Clu
   return losses.filter((loss) => loss !== undefined);
 }
 
+/** Describes a loss in the change log whose extent is unknown. */
+export function lossAfter(revision: string, store: string, nowMs: number): StoreLoss {
+  return { store, kind: 'changes', foundMs: nowMs, message: `store ${store} has lost changes after revision ${revision}` };
+}
+
 function lossOfBackups(before: StoreContents, catalog: Catalog, policy: ClusterPolicy, nowMs: number): StoreLoss | undefined {
   const { store } = before;
   const lost = lostBackupIds(before, catalog, policy);

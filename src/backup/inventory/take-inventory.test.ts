@@ -143,6 +143,7 @@ describe('the change log', () => {
     backUp(1);
     const uploaded = { lineage, revision: '105', storedMs: clock.nowMs };
     expect((await list({ uploaded })).changeLogBreak).toEqual({ restorable: '100', stored: uploaded });
+    expect((await list()).losses).toMatchObject([{ message: 'store local has lost changes after revision 100' }, { store: 'bucket' }]);
   });
 
   test('loses nothing when segments are joined', async () => {

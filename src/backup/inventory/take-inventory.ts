@@ -8,9 +8,9 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
 import { breakBefore, newestChangeOf } from './change-log.ts';
-import { type BackupInventory, inventoryOf, reviewLimits, verificationPolicy } from './inventory.ts';
+import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
-import { contentsOf, type Listing, lossesSince } from './losses.ts';
+import { contentsOf, type Listing, lossAfter, lossesSince } from './losses.ts';
 
 export interface InventoryRequest {
   /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
@@ -51,28 +51,28 @@ export async function takeInventory(
 
   for (const { store, message } of found) context.logger.error({ store, reason: message }, 'stored objects were deleted or damaged');
   await saveListing(after, cluster, context);
-  const { inventory } = await reviewListing(listing, after, cluster, context, request.clusterId);
+  const verification = verificationPolicy(cluster, context.now());
+  const { inventory } = await reviewListing(listing, after, cluster, context, { clusterId: request.clusterId, verification });
   return inventory;
 }
 
 /**
  * Builds the inventory from which the daemon, `status` and `doctor` assess the backups.
  * @param last must not be newer than the listing, or the changes in between would look lost
- * @param clusterId the running cluster, if it is known
  */
 export async function reviewListing(
   { catalog, changes }: Listing,
   last: LastListing,
   cluster: ClusterConfig,
   context: InventoryContext,
-  clusterId: string | undefined,
+  { clusterId, verification }: Pick<InventoryOptions, 'clusterId' | 'verification'>,
 ): Promise<ReviewedListing> {
   const now = context.now();
   const { limits, notes } = await reviewLimits(catalog, cluster, context);
   const inventory = inventoryOf(catalog, cluster.backup.stores, {
     policy: cluster.retention,
     maxAgeMs: maxAgeFor(cluster.backup, catalog.backups),
-    verification: verificationPolicy(cluster, now),
+    verification,
     now,
     changes,
     limits,
@@ -123,6 +123,9 @@ function compare(before: LastListing, listing: Listing, cluster: ClusterConfig, 
   const known = [before.newestChange, request.uploaded].filter((change) => change !== undefined);
   const newestChange = changes && newestChangeOf(catalog, changes, lineage, known);
   const broken = changes && newestChange && breakBefore(newestChange, catalog, changes);
+  // The segment has come and gone between two listings.
+  const isBreakUnreported = broken !== undefined && found.length === 0 && !before.losses.some(({ kind }) => kind === 'changes');
+  if (isBreakUnreported) found.push(...cluster.changes.stores.map((store) => lossAfter(broken.restorable, store, nowMs)));
   return {
     listing,
     after: { contents, newestChange: newestChange ?? before.newestChange, losses: [...before.losses, ...found].slice(-MAX_LOSSES) },

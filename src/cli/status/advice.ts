@@ -1,39 +1,28 @@
 /** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
-import type { Catalog } from '../../catalog/types.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { advise, type AdviceFacts, nextSteps } from '../../doctor/advice.ts';
+import { advise, nextSteps } from '../../doctor/advice.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
 import { emptyView } from '../../doctor/unreachable-cluster.ts';
 import type { Finding } from '../../doctor/types.ts';
-import type { ClusterView } from '../../etcd/types.ts';
-import type { MaintenanceReport } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
-
-export interface StatusFacts extends Pick<AdviceFacts, 'recorded' | 'unreachable'> {
-  readonly cluster: ClusterConfig;
-  readonly name: string;
-  readonly view: ClusterView | Error;
-  readonly context: JobContext;
-  readonly maintenance: MaintenanceReport | Error;
-  readonly catalog: Catalog | undefined;
-  readonly segments: readonly StoredSegment[];
-}
+import type { StatusFacts } from './gather.ts';
 
 export async function adviseStatus(
   findings: readonly Finding[],
-  { cluster, name, view, context, maintenance, catalog, segments, recorded, unreachable }: StatusFacts,
+  { cluster, name, etcd, stores, host, maintenance }: StatusFacts,
+  context: JobContext,
 ): Promise<{ readonly advised: readonly Finding[]; readonly steps: readonly Step[] }> {
-  const viewOrEmpty = view instanceof Error ? emptyView(name) : view;
+  const view = etcd.kind === 'probed' ? etcd.view : emptyView(name);
+  const listed = stores.kind === 'listed' ? stores : undefined;
+  const isUnexplained = etcd.kind === 'unreachable' && etcd.diagnosis.length === 0 && host.causes.length === 0;
   const getMaintenance = () => (maintenance instanceof Error ? Promise.reject(maintenance) : Promise.resolve(maintenance));
-  const newest = await collectRecoveryFacts({ cluster, view: viewOrEmpty, context }, findings, {
-    catalog,
-    segments: () => Promise.resolve(segments),
+  const newest = await collectRecoveryFacts({ cluster, view, context }, findings, {
+    catalog: listed?.catalog,
+    segments: () => Promise.resolve(listed?.changes?.segments ?? []),
   });
-  const facts = await collectAdviceFacts({ cluster, view: viewOrEmpty, context, maintenance: getMaintenance }, findings, {
-    recorded,
-    unreachable,
+  const facts = await collectAdviceFacts({ cluster, view, context, maintenance: getMaintenance }, findings, {
+    recorded: listed?.facts.disagreement,
+    unreachable: isUnexplained ? etcd.error : undefined,
     ...newest,
   });
   const advised = advise(findings, facts);

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
+import type { Fault } from '../../doctor/assessment/faults.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { render } from '../output/text.ts';
-import { findingsJson, findingsText, type Fault } from './findings-text.ts';
+import { findingsJson, findingsText } from './findings-text.ts';
 
 const DOWN: Finding = { code: 'member-down', subject: 'm2', measured: 'm2 does not respond: connection refused' };
 const MIXED: Finding = { code: 'mixed-versions', measured: 'm1: etcd 3.5.9; m3: etcd 3.6.1' };

@@ -1,18 +1,11 @@
 /** Prints the findings of `status`. */
+import type { Fault } from '../../doctor/assessment/faults.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { Step } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { nullable } from '../output/json.ts';
 import { nextText } from '../output/steps.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
-
-/** A reason for exit code 1. */
-export interface Fault {
-  /** The findings that explain this fault. */
-  readonly codes: readonly FindingCode[];
-  /** The message to print if none of those findings is present. */
-  readonly otherwise: string;
-}
 
 /** These findings are already covered by the notes of `status`. */
 const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);

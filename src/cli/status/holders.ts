@@ -1,53 +1,8 @@
 /** Reports which etcd-warden processes are working on a cluster, for `status`. */
-import type { ClusterConfig } from '../../config/types.ts';
-import type { JobContext } from '../../context.ts';
-import { asError } from '../../errors.ts';
-import { accessOf, voterFallbackAccess } from '../../etcd/client/access.ts';
-import { openCoordination } from '../../etcd/coordination/coordination.ts';
+import type { WorkReport } from '../../doctor/holders.ts';
 import { describeHolder, type Holder } from '../../etcd/coordination/leased-key.ts';
-import type { ClusterView } from '../../etcd/types.ts';
 import { isBackupLockPurpose } from '../../format/released-texts.ts';
 import type { Text } from '../output/text.ts';
-import { isMajorityDown } from '../../etcd/cluster/presence.ts';
-
-export interface WorkReport {
-  /** The active daemon, which runs the schedule. */
-  readonly elected: Holder | undefined;
-  /** The process that holds the lock, for example for a backup or a defragmentation. */
-  readonly lock: Holder | undefined;
-  /** The reason why the holders are unknown. */
-  readonly error: string | undefined;
-}
-
-/** The timeout for reading two keys from one or two members. */
-const READ_TIMEOUT_MS = 3_000;
-
-/** Rejects only if the signal aborts. */
-export async function readHolders(
-  cluster: ClusterConfig,
-  view: Pick<ClusterView, 'clusterId' | 'members' | 'quorum' | 'strays'>,
-  { signal, logger }: Pick<JobContext, 'signal' | 'logger'>,
-): Promise<WorkReport> {
-  if (isMajorityDown(view)) return { elected: undefined, lock: undefined, error: 'the cluster has no quorum' };
-  const { clusterId, members } = view;
-  const configured = accessOf(cluster);
-  const access = voterFallbackAccess(
-    configured,
-    members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable })),
-  );
-  const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
-  const timeout = AbortSignal.timeout(READ_TIMEOUT_MS);
-  const readSignal = AbortSignal.any([signal, timeout]);
-  try {
-    return { ...(await coordination.readHolders(readSignal)), error: undefined };
-  } catch (error) {
-    signal.throwIfAborted();
-    const reason = timeout.aborted ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
-    return { elected: undefined, lock: undefined, error: reason };
-  } finally {
-    await coordination.close();
-  }
-}
 
 /** A newly elected daemon lists the stores before it takes a backup. */
 const STARTUP_GRACE_MS = 2 * 60_000;

@@ -8,11 +8,10 @@ import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summ
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
 import { colored, count, labelled, type Text } from '../output/text.ts';
-import type { Fault } from './findings-text.ts';
 import { backupsOfCluster } from '../../catalog/history/successions.ts';
 import { hex } from '../../etcd/ids.ts';
 
-export type Protection = ReturnType<typeof protectionOf>;
+type Protection = ReturnType<typeof protectionOf>;
 type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
 
 /**
@@ -57,32 +56,6 @@ function reported(drill: DrillRecord | undefined): ReportedDrill | undefined {
   return { time: timeOf({ timeMs: atMs }), ...rest };
 }
 
-/** @param firstSinceMs the start time of the first backup, if it is in progress */
-export function protectionFaults(
-  { latest, disagreement, drills }: Protection,
-  maxAgeMs: number,
-  nowMs: number,
-  firstSinceMs?: number,
-): Fault[] {
-  return [
-    ...(disagreement === undefined ? [] : [{ codes: ['members-disagree'], otherwise: 'members have different data' } as const]),
-    ...(drills.some(({ failure }) => failure !== undefined)
-      ? [{ codes: ['drill-failed'], otherwise: 'the last drill failed' } as const]
-      : []),
-    ...(latest === undefined
-      ? [
-          {
-            codes: ['no-backup'],
-            otherwise: firstSinceMs === undefined ? 'there is no verified backup' : 'the first backup has not finished',
-          } as const,
-        ]
-      : []),
-    ...(latest !== undefined && nowMs - Date.parse(latest.time) > maxAgeMs
-      ? [{ codes: ['too-old'], otherwise: 'the newest verified backup is too old' } as const]
-      : []),
-  ];
-}
-
 /**
  * @param foreign the reason why the backups do not belong to this cluster
  * @param isLimited whether a restore would fail or lack data, which a finding explains
@@ -124,9 +97,7 @@ export function protectionText(
               : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.join(', ')}`,
             drills.map((drill) => drillText(drill, ago)),
             disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
-            foreign === undefined && !isLimited
-              ? colored(late === '' ? 'green' : 'yellow', `protected ${total}`, 'protected')
-              : `backups ${total}`,
+            foreign === undefined && !isLimited ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
           ],
     labelled('note', catalogNotes(catalog)),
   ];

@@ -10,8 +10,8 @@ import { mergeDrillHistories } from '../../daemon/cluster/drill-schedule.ts';
 import { knownClustersFile } from '../../daemon/cluster/known-clusters.ts';
 import { drillStateFile } from '../../daemon/cluster/state-files.ts';
 import type { DrillFacts } from '../../doctor/backups/facts.ts';
-import { evaluateBackups } from '../../doctor/backups/evaluate.ts';
-import { forWatchedCluster } from '../../doctor/backups/watched-cluster.ts';
+import { assessCluster } from '../../doctor/assessment/assess.ts';
+import { listedFactsOf } from '../../doctor/assessment/backups.ts';
 import { findingJson } from '../../doctor/json.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -111,11 +111,11 @@ function adviceText([first, ...others]: readonly Row[]): Text {
 async function loadRows({ name, inventory }: ScannedCluster, nowMs: number, config: Config): Promise<Row[]> {
   if (inventory === undefined) return [];
   const drillFacts = await readDrillFacts(name, inventory, config, nowMs);
-  const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;
-  const facts = { cluster: name, newest, newestComplete, unaccepted, inventory, disagreement: proof.disagreement, maxAgeMs };
-  const findings = evaluateBackups({ ...facts, drills: drillFacts }, nowMs).map((each) => forWatchedCluster(each, name, config.file));
+  const { newestComplete } = inventory;
+  const takenBy = { kind: 'watched', cluster: name, file: config.file } as const;
+  const assessment = assessCluster({ backups: { ...listedFactsOf(inventory), cluster: name, drills: drillFacts, takenBy } }, nowMs);
   // The table shows one finding, and deleted backups are the cause of missing ones.
-  findings.sort((a, b) => Number(b.code === 'backups-hidden') - Number(a.code === 'backups-hidden'));
+  const findings = assessment.findings.toSorted((a, b) => Number(b.code === 'backups-hidden') - Number(a.code === 'backups-hidden'));
   return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
 }
 

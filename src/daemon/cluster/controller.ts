@@ -1,5 +1,6 @@
 /** Runs all scheduled work for one cluster, and monitors its members. */
 import type { ClusterConfig } from '../../config/types.ts';
+import type { RecordingFacts } from '../../doctor/assessment/facts.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
@@ -17,7 +18,7 @@ import { type ElectionState, isActive, type LeadershipState, type StartLeadershi
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
-import { RecorderSupervisor, type RecordingStatus } from './recorder-supervisor.ts';
+import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
 import { drillStateFile, slotStateFile } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
@@ -45,7 +46,7 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly maintenance: MaintenanceStatus;
   readonly drills: DrillStatus;
   /** Undefined without `changes.keep`. */
-  readonly recording?: RecordingStatus | undefined;
+  readonly recording?: RecordingFacts | undefined;
   readonly observation: Observation | undefined;
   readonly forecast: QuotaForecast | undefined;
   /** Undefined before the first doctor run, and after a failed run. */

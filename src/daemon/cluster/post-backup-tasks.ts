@@ -308,8 +308,9 @@ export class PostBackupTasks {
       // Copies in a store that could not be listed still exist.
       return isPartial ? withoutLost(backup, inventory) : undefined;
     };
+    const newestVerified = newer(stillKnown(this.#stored.inventory?.newestVerified), inventory.newestVerified);
     this.#stored = {
-      inventory,
+      inventory: { ...inventory, newestVerified },
       newest: newer(stillKnown(this.#stored.newest), inventory.newest),
       newestComplete: newer(stillKnown(this.#stored.newestComplete), inventory.newestComplete),
       unaccepted: inventory.unaccepted,

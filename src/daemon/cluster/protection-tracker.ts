@@ -4,10 +4,9 @@
  */
 import { join } from 'node:path';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { evaluateBackups } from '../../doctor/backups/evaluate.ts';
-import type { BackupFacts } from '../../doctor/backups/facts.ts';
+import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { asError } from '../../errors.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { backupFactsOf, type BackupStatus } from './backup-facts.ts';
 import type { ClusterContext } from './context.ts';
 import { isTime, stateFile, type StateFile } from './state-files.ts';
 
@@ -18,7 +17,7 @@ export interface ProtectionState {
   readonly sinceMs: number;
 }
 
-type Facts = Omit<BackupFacts, 'inventory'> & { readonly inventory: BackupInventory | undefined };
+type Facts = Omit<BackupStatus, 'inventory'> & { readonly inventory: BackupInventory | undefined };
 
 export class ProtectionTracker {
   readonly #context: Pick<ClusterContext, 'logger'> & { readonly state: StateFile<ProtectionState | undefined> };
@@ -42,10 +41,7 @@ export class ProtectionTracker {
   tick(facts: Facts, nowMs: number): void {
     if (facts.inventory === undefined) return;
     try {
-      // This is the same rule as for the headline of the status page.
-      const inOrder = evaluateBackups(facts, nowMs).every(
-        ({ code }) => FINDINGS[code].verdict !== 'bad' || FINDINGS[code].unready !== true,
-      );
+      const inOrder = assessCluster({ backups: backupFactsOf(facts) }, nowMs).isProtected;
       if (this.#state?.inOrder === inOrder) return;
       this.#state = {
         inOrder,

@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, NEVER, settle } from '../../../test/support/daemon-fakes.ts';
 import type { RecordingReport } from '../../changes/recorder/recording-report.ts';
 import { WardenError } from '../../errors.ts';
-import { evaluateRecording, RecorderSupervisor } from './recorder-supervisor.ts';
+import { evaluateGaps, evaluateLag } from '../../doctor/assessment/change-log.ts';
+import { RecorderSupervisor } from './recorder-supervisor.ts';
 
 const START_MS = Date.UTC(2026, 10, 22);
 const MINUTE_MS = 60_000;
@@ -73,6 +74,15 @@ describe('change log recording', () => {
     expect(jobs.kinds()).toHaveLength(3);
   });
 
+  test('restarts when the first backup in an emptied store has started a new history', () => {
+    const { tick, jobs, recording } = open();
+    tick();
+    for (const lineage of ['first', undefined, 'first']) recording.followLineage(lineage);
+    expect(jobs.started[0]!.signal.aborted).toBe(false);
+    recording.followLineage('second');
+    expect(jobs.started[0]!.signal.aborted).toBe(true);
+  });
+
   test('takes a backup immediately when the change log needs one, and another ten minutes later if that did not help', async () => {
     const { tick, tell: sendReport, jobs, clock, metrics } = open();
     tick();
@@ -94,17 +104,17 @@ describe('change log recording', () => {
 
   test('reports changes that do not reach a store, and gaps that are within the retention period', () => {
     const status = { everyMs: 20_000, keepMs: 86_400_000, sinceMs: START_MS - 86_400_000, report };
-    expect(evaluateRecording(status, undefined, START_MS + MINUTE_MS)).toEqual([]);
-    expect(evaluateRecording({ ...status, report: { ...report, problem: 'no route' } }, undefined, START_MS + 10 * MINUTE_MS)).toEqual([
+    expect(evaluateLag(status, START_MS + MINUTE_MS)).toEqual([]);
+    expect(evaluateLag({ ...status, report: { ...report, problem: 'no route' } }, START_MS + 10 * MINUTE_MS)).toEqual([
       { code: 'changes-behind', measured: 'changes of the last 10m have not reached any store: no route' },
     ]);
     const at = (timeMs: number) => ({ time: new Date(timeMs).toISOString(), revision: '1', lineage: 'L' });
     const gap = { after: at(START_MS - MINUTE_MS), before: at(START_MS), reason: 'compacted' } as const;
     const window = { first: at(0), last: at(START_MS), gaps: [gap] };
-    expect(evaluateRecording(status, window, START_MS)).toMatchObject([{ code: 'changes-gap' }]);
+    expect(evaluateGaps(window, status.keepMs, START_MS)).toMatchObject([{ code: 'changes-gap' }]);
     const restored = { ...window, gaps: [{ ...gap, reason: 'other-history' as const }] };
-    expect(evaluateRecording(status, restored, START_MS)).toEqual([]);
+    expect(evaluateGaps(restored, status.keepMs, START_MS)).toEqual([]);
     const later = START_MS + 2 * 86_400_000;
-    expect(evaluateRecording({ ...status, report: { ...report, storedMs: later } }, window, later)).toEqual([]);
+    expect(evaluateGaps(window, status.keepMs, later)).toEqual([]);
   });
 });

@@ -3,25 +3,13 @@
  * backup when the job needs one.
  */
 import { BREAK_REASONS, type RecordingReport, type StoredChange } from '../../changes/recorder/recording-report.ts';
-import type { RecoveryWindowJson } from '../../changes/recovery-window.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { formatDurationShort } from '../../util/units.ts';
-import type { Finding } from '../../doctor/types.ts';
+import type { RecordingFacts } from '../../doctor/assessment/facts.ts';
 import { WardenError } from '../../errors.ts';
 import { retryDelayMs } from '../clock.ts';
 import type { ClusterContext } from './context.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { isActive } from './leader-election.ts';
-
-export interface RecordingStatus {
-  /** How often changes are uploaded to the stores. */
-  readonly everyMs: number;
-  readonly keepMs: number;
-  /** When this daemon started recording, in Unix milliseconds. */
-  readonly sinceMs: number;
-  /** Undefined until the job has started. */
-  readonly report: RecordingReport | undefined;
-}
 
 const INITIAL_RETRY_DELAY_MS = 2_000;
 const MAX_RETRY_DELAY_MS = 5 * 60_000;
@@ -29,8 +17,6 @@ const MAX_RETRY_DELAY_MS = 5 * 60_000;
 const BACKUP_INTERVAL_MS = 10 * 60_000;
 /** The job finds a new backup in the stores within this time. */
 const BACKUP_DISCOVERY_MS = 30_000;
-/** The lag that is tolerated on top of `changes.every`. */
-const LAG_TOLERANCE_MS = 5 * 60_000;
 
 const GAUGES = [
   'etcd_warden_changes_revision',
@@ -117,7 +103,7 @@ export class RecorderSupervisor {
     return nowMs + Math.min(...waits) - monotonicMs;
   }
 
-  status(): RecordingStatus | undefined {
+  status(): RecordingFacts | undefined {
     const { everyMs, keepMs } = this.#config.changes;
     if (keepMs === undefined || this.#sinceMs === undefined) return undefined;
     return { everyMs, keepMs, sinceMs: this.#sinceMs, report: this.#report };
@@ -216,29 +202,4 @@ export class RecorderSupervisor {
     this.#report = undefined;
     for (const name of GAUGES) this.#context.metrics.remove(name, { cluster: this.#config.name });
   }
-}
-
-/** @param window the recovery window from the last inventory */
-export function evaluateRecording(status: RecordingStatus | undefined, window: RecoveryWindowJson | undefined, nowMs: number): Finding[] {
-  if (status === undefined) return [];
-  const { everyMs, keepMs, sinceMs, report } = status;
-  const findings: Finding[] = [];
-  // After a start, the recorder gets the same amount of time to catch up.
-  if (nowMs - Math.max(report?.storedMs ?? 0, sinceMs) > 2 * everyMs + LAG_TOLERANCE_MS) {
-    const lagMs = nowMs - (report?.storedMs ?? sinceMs);
-    const why = report?.problem ?? (report?.need === undefined ? undefined : 'they are waiting for a full backup');
-    const measured = `changes of the last ${formatDurationShort(lagMs)} have not reached any store${why === undefined ? '' : `: ${why}`}`;
-    findings.push({ code: 'changes-behind', measured });
-  }
-  // A restore of the cluster also leaves a gap, but the operator knows about that one.
-  const gaps = window?.gaps.filter(({ before, reason }) => reason === 'compacted' && Date.parse(before.time) >= nowMs - keepMs) ?? [];
-  const last = gaps.at(-1);
-  if (last !== undefined) {
-    const more = gaps.length > 1 ? `, or in ${gaps.length - 1} earlier ${gaps.length === 2 ? 'gap' : 'gaps'}` : '';
-    findings.push({
-      code: 'changes-gap',
-      measured: `point-in-time recovery is not possible between ${last.after.time} and ${last.before.time}${more}`,
-    });
-  }
-  return findings;
 }

@@ -11,7 +11,7 @@ import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, Pa
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
-import { findingsOf } from './cluster-findings.ts';
+import { assessStatus, worstFirst } from './cluster-findings.ts';
 import { isListing } from './readiness.ts';
 import { isMinorJob, type JobView } from '../jobs/queue.ts';
 
@@ -59,8 +59,9 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   // Without backups, only the members can show that all is well.
   const isKnown = (backupsOff ? status.observation : inventory) !== undefined;
   const listing = isListing(status);
+  const assessment = assessStatus(status, nowMs, 'immediate');
   // Before the stores are listed, it is not known whether there is a backup.
-  const findings = advise(findingsOf(status, nowMs, 'immediate'), status).filter(({ code }) => !listing || code !== 'no-backup');
+  const findings = advise(worstFirst(assessment.findings), status).filter(({ code }) => !listing || code !== 'no-backup');
   const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
   return {
     name: cluster,
@@ -75,7 +76,7 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     backups: {
       ...backupsOf(inventory, drills.stores, nowMs),
       needs: needsOf(status.newest),
-      newestMs: status.newestComplete?.timeMs,
+      newestMs: assessment.backups?.newestComplete?.timeMs,
       maxAgeMs: maxAgeMs === Infinity ? undefined : maxAgeMs,
       nextMs: status.nextSlotMs,
       recoveryWindow: recoveryWindowOf(status),

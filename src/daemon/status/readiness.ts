@@ -3,14 +3,14 @@
  * and no cluster is out of space or has members with different data.
  */
 import { formatDurationShort } from '../../util/units.ts';
+import type { Assessment } from '../../doctor/assessment/assess.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport, Reason } from '../../http/types.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { stepJson } from '../../step.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
-import { currentFindings } from './cluster-findings.ts';
+import { assessStatus } from './cluster-findings.ts';
 import { clockIsSet } from '../cluster/slots.ts';
 
 export interface DaemonHealth {
@@ -36,14 +36,11 @@ const LISTING_MESSAGE = 'the stores are being listed, so the newest backup is no
 
 export function readiness(clusters: readonly ClusterStatus[], health: DaemonHealth): ReadyReport {
   const { nowMs, pending = [], advise = (same) => same } = health;
+  const assessed = clusters.map((status) => ({ status, assessment: assessStatus(status, nowMs) }));
   const reasons = [
     ...daemonFindings(health).map(reasonOf),
-    ...clusters.flatMap((status) => {
-      const serious = advise(
-        currentFindings(status, nowMs).filter(({ code }) => FINDINGS[code].unready === true),
-        status,
-      );
-      return serious.map((finding): Reason => {
+    ...assessed.flatMap(({ status, assessment }) => {
+      return advise(assessment.unready, status).map((finding): Reason => {
         const isUnknown = finding.code === 'no-backup' && isListing(status);
         return { cluster: status.cluster, ...(isUnknown ? { code: finding.code, message: LISTING_MESSAGE } : reasonOf(finding)) };
       });
@@ -53,7 +50,7 @@ export function readiness(clusters: readonly ClusterStatus[], health: DaemonHeal
   return {
     ready: reasons.length === 0,
     reasons,
-    clusters: Object.fromEntries(clusters.map((status) => [status.cluster, summary(status, nowMs)])),
+    clusters: Object.fromEntries(assessed.map(({ status, assessment }) => [status.cluster, summary(status, assessment, nowMs)])),
   };
 }
 
@@ -78,9 +75,11 @@ export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], disco
 }
 
 function summary(
-  { newestComplete, maxAgeMs, leadership, inventory, backupsOff }: ClusterStatus,
+  { maxAgeMs, leadership, inventory, backupsOff }: ClusterStatus,
+  { backups }: Assessment,
   nowMs: number,
 ): ReadyReport['clusters'][string] {
+  const newestComplete = backups?.newestComplete;
   return {
     newestBackup: newestComplete === undefined ? null : new Date(newestComplete.timeMs).toISOString(),
     ageSeconds: newestComplete === undefined ? null : seconds(nowMs - newestComplete.timeMs),
@@ -94,7 +93,8 @@ function summary(
 export function statusText(clusters: readonly ClusterStatus[], { reasons: [first] }: ReadyReport, nowMs: number): string {
   const [found, configured] = [clusters.filter(({ isDiscovered }) => isDiscovered), clusters.filter(({ isDiscovered }) => !isDiscovered)];
   const parts = configured.map((status) => {
-    const { cluster, newestComplete } = status;
+    const { cluster } = status;
+    const newestComplete = assessStatus(status, nowMs).backups?.newestComplete;
     const none = status.backupsOff === true ? 'backups are off' : isListing(status) ? 'listing its backups' : 'no backup';
     const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
     return `${cluster}: ${age}${activity(status)}`;

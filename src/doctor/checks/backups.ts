@@ -3,18 +3,18 @@
  * always knows the backup age, proofs and drills (daemon/status/cluster-findings.ts), so a scheduled run checks only the rest: bucket
  * settings and disks.
  */
-import { foreignHistoryReason } from '../../backup/take/generation.ts';
-import { inventoryOf, reviewLimits, type BackupInventory } from '../../backup/inventory/inventory.ts';
-import type { Catalog } from '../../catalog/types.ts';
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { readLastListing } from '../../backup/inventory/last-listing.ts';
 import type { StoreConfig } from '../../config/types.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
-import { evaluateBackups } from '../backups/evaluate.ts';
+import { assessCluster } from '../assessment/assess.ts';
+import { gatherBackupFacts } from '../backups/gather.ts';
+import { readHolders } from '../holders.ts';
 import type { BucketFacts } from '../backups/old-versions.ts';
 import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { testWrite, type WriteTestResult } from '../backups/writable.ts';
@@ -23,7 +23,6 @@ import type { StoredBackups } from '../stored-backups.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
-import { backupsOfCluster } from '../../catalog/history/successions.ts';
 
 export const backups: Check = {
   name: 'backups',
@@ -60,18 +59,16 @@ async function checkBackups(
   configured: readonly StoreConfig[],
   { stores, catalog: stored }: StoredBackups,
 ): Promise<CheckReport> {
-  const { cluster, context, succession } = checkContext;
-  const { catalog } = await readChangesAndBases(stores, withSuccessions(stored, succession?.records ?? []), context);
-  const clusterId = succession?.clusterId;
-  const now = context.now();
-  const nowMs = now.getTime();
-  const { limits, notes } = await reviewLimits(catalog, cluster, context);
-  const inventory = inventoryOf(catalog, cluster.backup.stores, { policy: cluster.retention, now, limits, clusterId });
-  const facts = {
-    ...factsOf(checkContext, inventory),
-    ...newestKnown(inventory, backupsOfCluster(catalog, clusterId)),
-    foreign: foreignTo(checkContext, catalog),
-  };
+  const { cluster, context, succession, probedAtMs } = checkContext;
+  const view = checkContext.view.members.length === 0 ? undefined : checkContext.view;
+  const last = await readLastListing(cluster, context);
+  const { catalog, changes } = await readChangesAndBases(stores, withSuccessions(stored, succession?.records ?? []), context);
+  const work = view !== undefined && cluster.coordinate ? await readHolders(cluster, view, context) : undefined;
+  const sources = { cluster, catalog, changes, last, view, probedAtMs, elected: work?.elected };
+  const { facts, inventory, notes } = await gatherBackupFacts(sources, context);
+  const nowMs = context.now().getTime();
+  const assessment = assessCluster({ backups: facts }, nowMs);
+
   const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
   if (listed.size === 0) return nothingListed(inventory);
   const settings = await inspectStoreSettings(
@@ -85,28 +82,15 @@ async function checkBackups(
   );
   return reportOf('backups', {
     measured: [
-      ageText(facts, nowMs),
+      ageText(assessment.backups ?? facts, nowMs),
       ...keysText(facts),
       ...notes,
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [...evaluateBackups(facts, nowMs), ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    findings: [...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
-}
-
-/** The contents of a store that cannot be listed are unknown, so one verified copy in another store is enough. */
-function newestKnown({ stores }: BackupInventory, own: Catalog['backups']): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
-  if (stores.every(({ error }) => error === undefined)) return undefined;
-  return {
-    counted: 'verified',
-    newestComplete: own.findLast(({ copies }) => copies.some(({ verified }) => verified)),
-  };
-}
-
-function foreignTo({ view, probedAtMs }: CheckContext, catalog: Catalog): string | undefined {
-  return view.members.length === 0 ? undefined : foreignHistoryReason(catalog, view, probedAtMs);
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */
@@ -117,22 +101,6 @@ function nothingListed({ stores }: BackupInventory): CheckReport {
     return [{ code, subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
   });
   return reportOf('backups', { measured: 'unknown', findings, gaps: ['the backups, because no store can be listed'] });
-}
-
-function factsOf({ cluster, view, context: { config } }: CheckContext, inventory: BackupInventory): BackupFacts {
-  const { newest, newestComplete, unaccepted, proof, drills } = inventory;
-  // Without a configuration file, no daemon follows the default schedule.
-  const enabled = config.file !== undefined && cluster.drill.schedule.cron !== undefined;
-  return {
-    cluster: Object.keys(config.clusters).length > 1 ? cluster.name : undefined,
-    maxAgeMs: inventory.maxAgeMs ?? cluster.backup.maxAgeMs,
-    inventory,
-    newest,
-    newestComplete,
-    unaccepted,
-    disagreement: unrepaired(proof.disagreement, view),
-    drills: { enabled, maxAgeMs: cluster.drill.maxAgeMs, stores: drills },
-  };
 }
 
 /** With Object Lock, a test object could remain for years, so the last backup serves as the write test. */

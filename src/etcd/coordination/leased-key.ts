@@ -320,3 +320,7 @@ function parseHolder(text: string): StoredHolder {
 export function describeHolder({ holder, purpose, since }: Holder): string {
   return `${holder.replace(/( pid \d+)(?: [\da-f]{6})+$/, '$1')}${purpose === '' ? '' : ` (${purpose})`}${since === '' ? '' : ` since ${since}`}`;
 }
+
+export function isOnHost({ holder }: Holder, host: string): boolean {
+  return holder.startsWith(`${host} pid `);
+}

@@ -1,4 +1,5 @@
 /** The summary at the top of the page: is everything protected? */
+import { endsProtection } from '../../doctor/assessment/assess.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
@@ -15,11 +16,9 @@ export interface PageSummary {
 /** `unknown`: the daemon has not listed the stores yet. */
 export type Protection = 'protected' | 'exposed' | 'unknown' | 'off';
 
-/** Problems with etcd itself do not count: they may be serious, but the backups exist. */
 export function protectionOf({ backups, findings, verdict, listing, backupsOff }: PageCluster, nowMs: number): Protection {
   if (backupsOff === true) return 'off';
-  const isBroken = findings.some(({ code }) => code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready);
-  if (isBroken) return 'exposed';
+  if (findings.some(endsProtection)) return 'exposed';
   if (backups.newestMs === undefined) return listing === true || verdict === 'unknown' ? 'unknown' : 'exposed';
   return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
 }

@@ -1,0 +1,162 @@
+/** Gathers the facts of `status`. If the members or the stores cannot be read, the other parts are still gathered. */
+import { type LastListing, readLastListing } from '../../backup/inventory/last-listing.ts';
+import type { Listing } from '../../backup/inventory/losses.ts';
+import { withSuccessions } from '../../catalog/assemble.ts';
+import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
+import { readChangesAndBases } from '../../changes/cluster-changes.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { ClusterFacts } from '../../doctor/assessment/facts.ts';
+import { gatherBackupFacts, type GatheredBackups } from '../../doctor/backups/gather.ts';
+import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
+import { readHolders, type WorkReport } from '../../doctor/holders.ts';
+import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
+import { withPeerFacts } from '../../doctor/host/symptoms.ts';
+import { evaluateSuccession } from '../../doctor/members/succession.ts';
+import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
+import type { Finding } from '../../doctor/types.ts';
+import { asError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { probeWrites } from '../../etcd/cluster/write-probe.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { type MaintenanceReport, type QuotaForecast, quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
+import { readStuckProcesses } from '../../store/local/stuck-processes.ts';
+import { withStores } from '../../store/stores.ts';
+import { assessStored } from '../../succession/with-catalog.ts';
+import { findHidden } from '../hidden-backups.ts';
+import { requireStore, resolveCluster } from '../selection.ts';
+import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.ts';
+import { quotaFindings } from './findings.ts';
+import type { StatusInvocation } from './flags.ts';
+import { firstBackupSince } from './holders.ts';
+
+export interface StatusFacts {
+  readonly cluster: ClusterConfig;
+  /** Without a configuration file, only the backups provide the cluster name. */
+  readonly name: string;
+  readonly nowMs: number;
+  readonly etcd: EtcdFacts;
+  readonly stores: ListedStores | UnlistedStores;
+  readonly host: HostReport;
+  readonly maintenance: MaintenanceReport | Error;
+  readonly forecast: QuotaForecast | undefined;
+  /** Undefined without coordination, or if no member responds. */
+  readonly work: WorkReport | undefined;
+  readonly stuck: readonly Finding[];
+}
+
+type EtcdFacts =
+  | ({ readonly kind: 'probed'; readonly view: ClusterView; readonly report: ClusterReport } & Pick<ClusterFacts, 'succession'>)
+  | { readonly kind: 'unreachable'; readonly error: Error; readonly diagnosis: readonly Finding[] };
+
+/** `skipped` stands for `--cluster-only`. */
+type UnlistedStores = { readonly kind: 'off' | 'skipped' } | { readonly kind: 'unreadable'; readonly error: Error };
+
+interface StoreListing extends Listing {
+  readonly kind: 'listed';
+  readonly last: LastListing;
+  readonly hidden: readonly Finding[];
+}
+
+export interface ListedStores extends StoreListing, GatheredBackups {
+  /** The start time of the first backup, if it is in progress. */
+  readonly firstSinceMs: number | undefined;
+}
+
+interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'maintenance' | 'work'> {
+  readonly probedAtMs: number;
+  readonly view: ClusterView | Error;
+  readonly listing: StoreListing | UnlistedStores;
+}
+
+export async function gatherStatus(invocation: StatusInvocation, cluster: ClusterConfig): Promise<StatusFacts> {
+  const { context } = invocation;
+  const responses = await queryMembersAndStores(invocation, cluster);
+  const nowMs = context.now().getTime();
+  const etcd = await examineEtcd(responses, context);
+  const stores = await reviewStores(responses, etcd, context);
+  const stuck = evaluateStuckProcesses(await readStuckProcesses(context.config.stateDir, nowMs), nowMs);
+
+  const { host, maintenance, work } = responses;
+  const catalog = stores.kind === 'listed' ? stores.catalog : undefined;
+  const forecast = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, catalog, nowMs);
+  return { cluster, name: catalog?.cluster ?? cluster.name, nowMs, etcd, stores, host, maintenance, forecast, work, stuck };
+}
+
+/** Selects the input of the assessment. */
+export function clusterFactsOf({ cluster, etcd, stores, host, maintenance, forecast, stuck }: StatusFacts): ClusterFacts {
+  const checked = [...stuck];
+  if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
+  if (stores.kind === 'listed') checked.push(...stores.hidden);
+  if (!(maintenance instanceof Error)) checked.push(...quotaFindings(maintenance, cluster.maintenance, forecast));
+
+  const probed = etcd.kind === 'probed' ? etcd : undefined;
+  // While the first backup is in progress, the advice to take one would be wrong.
+  const backups = stores.kind === 'listed' && stores.firstSinceMs === undefined ? stores.facts : undefined;
+  return { view: probed?.view, succession: probed?.succession, backups, causes: host.causes, checked };
+}
+
+/** All parts share one probe and one listing, so that each member and each store is queried only once. */
+async function queryMembersAndStores(invocation: StatusInvocation, cluster: ClusterConfig): Promise<Responses> {
+  const { loaded, context, options } = invocation;
+  const { signal, logger } = context;
+  const probedAtMs = context.now().getTime();
+  const probing = probeCluster(accessOf(cluster), { signal, logger, reads: true });
+  const optionalView = probing.catch(() => undefined);
+
+  const isBackupsOff = !cluster.backup.enabled && loaded.selected.from.length === 0;
+  const unlisted: UnlistedStores = { kind: isBackupsOff ? 'off' : 'skipped' };
+  const pendingListing = isBackupsOff || options.clusterOnly === true ? undefined : listStores(invocation, cluster);
+  const catalog = pendingListing?.then((listed) => listed.catalog);
+  // Maintenance may finish before it awaits the backups. The listing reports the failure.
+  catalog?.catch(() => undefined);
+
+  const [view, host, maintenance, listing, work] = await Promise.all([
+    probing.then((probed) => probeWrites(accessOf(cluster), probed, signal)).catch(asError),
+    optionalView.then((probed) => examineHost(cluster, probed, () => catalog, signal)),
+    probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog })).catch(asError),
+    pendingListing?.catch((error: unknown): UnlistedStores => ({ kind: 'unreadable', error: asError(error) })),
+    optionalView.then((probed) => (probed !== undefined && cluster.coordinate ? readHolders(cluster, probed, context) : undefined)),
+  ]);
+  signal.throwIfAborted();
+  return { cluster, probedAtMs, view, host, maintenance, listing: listing ?? unlisted, work };
+}
+
+async function listStores(invocation: StatusInvocation, cluster: ClusterConfig): Promise<StoreListing> {
+  const { loaded, context } = invocation;
+  requireStore(cluster);
+  const last = await readLastListing(cluster, context);
+  return withStores(loaded.config, cluster.backup.stores, context.logger, async (stores) => {
+    const name = loaded.config.file === undefined ? await resolveCluster(invocation, stores) : cluster.name;
+    const catalog = await loadCatalog(stores, name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+    const [listed, hidden] = await Promise.all([readChangesAndBases(stores, catalog, context), findHidden(invocation, stores, catalog)]);
+    return { kind: 'listed', ...listed, last, hidden: hidden.map(hiddenBackupsFinding) };
+  });
+}
+
+async function examineEtcd({ cluster, view, host, maintenance, listing }: Responses, context: JobContext): Promise<EtcdFacts> {
+  if (view instanceof Error) {
+    // A healthy cluster does not need this module.
+    const { diagnoseProbeError } = await import('../../doctor/unreachable-cluster.ts');
+    const diagnosis = await diagnoseProbeError(cluster, view, context);
+    return { kind: 'unreachable', error: view, diagnosis: diagnosis.map((finding) => withPeerFacts(finding, host)) };
+  }
+  const leaderChanges = await readLeaderChanges(context.config.stateDir, cluster.name, context.now().getTime());
+  const catalog = listing.kind === 'listed' ? listing.catalog : undefined;
+  const state = await assessStored(cluster, view, catalog, context);
+  const findings = evaluateSuccession(state, cluster.backup.stores.length > 0);
+  return { kind: 'probed', view, report: reportCluster(view, maintenance, leaderChanges), succession: { state, findings } };
+}
+
+async function reviewStores(responses: Responses, etcd: EtcdFacts, context: JobContext): Promise<StatusFacts['stores']> {
+  const { cluster, listing, work, probedAtMs } = responses;
+  if (listing.kind !== 'listed') return listing;
+  const probed = etcd.kind === 'probed' ? etcd : undefined;
+  const catalog = withSuccessions(listing.catalog, probed?.succession?.state.records ?? []);
+  const sources = { ...listing, catalog, cluster, view: probed?.view, probedAtMs, elected: work?.elected };
+  const gathered = await gatherBackupFacts(sources, context);
+  const isNew = catalog.backups.length === 0 && listing.last.losses.length === 0;
+  const firstSinceMs = isNew && work !== undefined ? firstBackupSince(work, context.now().getTime()) : undefined;
+  return { ...listing, ...gathered, catalog, firstSinceMs };
+}

@@ -1,0 +1,150 @@
+/** Assembles the text and the JSON of `status` from its parts. */
+import { promisedWindow } from '../../changes/store-bases.ts';
+import { type Assessment, hasCaveat } from '../../doctor/assessment/assess.ts';
+import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
+import type { Fault } from '../../doctor/assessment/faults.ts';
+import { sicknessOf } from '../../doctor/members/sickness.ts';
+import type { Finding } from '../../doctor/types.ts';
+import { WardenError } from '../../errors.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { type Step, stepJson } from '../../step.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { catalogJson } from '../output/backups.ts';
+import { hintLine } from '../output/hint.ts';
+import { nullable } from '../output/json.ts';
+import { type nextRuns, nextRunsText } from '../output/next-runs.ts';
+import { changeLogNotes, windowText } from '../output/recovery-window.ts';
+import { colored, labelled, type Text } from '../output/text.ts';
+import { clusterText } from './cluster.ts';
+import { findingsJson, findingsText } from './findings-text.ts';
+import type { ListedStores, StatusFacts } from './gather.ts';
+import { describeWork, workText } from './holders.ts';
+import { maintenanceJson, maintenanceText } from './maintenance.ts';
+import { protectionOf, protectionText } from './protection.ts';
+
+export interface StatusReport extends StatusFacts {
+  readonly assessment: Assessment;
+  readonly faults: readonly Fault[];
+  /** The findings with their remedies, and the next steps in order. */
+  readonly advice: { readonly advised: readonly Finding[]; readonly steps: readonly Step[] };
+  /** Undefined unless the quota is at risk. */
+  readonly largestWriter: { readonly json: unknown; readonly text: Text } | undefined;
+  /** Undefined unless a daemon is expected to run. */
+  readonly daemon: { readonly schedule: ReturnType<typeof nextRuns>; readonly startAdvice: string } | undefined;
+  readonly hasWatched: boolean;
+}
+
+/** Neither the findings' headlines nor the lines about the backups show the values of these. */
+const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set(['changes-broken', 'verification-failed', 'newest-suspect']);
+
+/** Returns the fields that docs/json.md describes. */
+export function statusJson(report: StatusReport): Record<string, unknown> {
+  const { cluster, name, etcd, maintenance, forecast, largestWriter, daemon, work, advice } = report;
+  return {
+    cluster: name,
+    etcd: etcd.kind === 'probed' ? { cluster: name, ...etcd.report } : { error: etcd.error.message },
+    maintenance: maintenanceJson(maintenance, forecast),
+    ...(largestWriter && { largestWriter: largestWriter.json }),
+    backupsEnabled: cluster.backup.enabled,
+    schedule: daemon?.schedule ?? null,
+    work: work && nullable(describeWork(work)),
+    protection: storesJson(report),
+    findings: findingsJson(advice.advised),
+    steps: advice.steps.map(stepJson),
+  };
+}
+
+function storesJson(report: StatusReport): object | undefined {
+  const { stores } = report;
+  if (stores.kind === 'unreadable') return { error: stores.error.message };
+  if (stores.kind !== 'listed') return undefined;
+  const { catalog, inventory, facts, firstSinceMs } = stores;
+  return {
+    ...protectionOf(catalog, viewOf(report)),
+    ...(inventory.window && { window: inventory.window }),
+    ...(firstSinceMs === undefined ? {} : { firstSince: new Date(firstSinceMs).toISOString() }),
+    maxAgeMs: facts.maxAgeMs,
+    ...catalogJson(catalog),
+  };
+}
+
+export function statusText(report: StatusReport): Text {
+  const { host, largestWriter, hasWatched, advice, faults } = report;
+  return [
+    sicknessIn(report).map(alarmLine),
+    labelled('cause', measurementsOf(host.causes)),
+    labelled('note', host.gaps),
+    etcdText(report),
+    largestWriter?.text,
+    '',
+    storesText(report),
+    daemonText(report),
+    // Checking the watched clusters takes seconds, so only the command is suggested.
+    hasWatched && 'to see the other clusters in the stores: `etcd-warden status --watched`',
+    findingsText(advice.advised, faults, advice.steps),
+  ];
+}
+
+function etcdText({ name, etcd, maintenance, forecast, nowMs }: StatusReport): Text {
+  if (etcd.kind === 'unreachable') return errorText(`cluster ${name}`, etcd.error);
+  const members = clusterText(etcd.report, maintenance, name, nowMs);
+  return etcd.report.quorum === true ? [members, '', maintenanceText(maintenance, forecast, nowMs)] : members;
+}
+
+function storesText(report: StatusReport): Text {
+  const { stores } = report;
+  if (stores.kind === 'listed') return backupsText(stores, report);
+  if (stores.kind === 'unreadable') return errorText('backups', stores.error);
+  return stores.kind === 'off' && 'backups: off (backup.enabled is false)';
+}
+
+function backupsText(stores: ListedStores, report: StatusReport): Text {
+  const { catalog, changes, facts, firstSinceMs, notes, hidden } = stores;
+  const { assessment, nowMs } = report;
+  const { maxAgeMs, foreign } = facts;
+  const isLimited = !assessment.isProtected || hasCaveat(assessment);
+  return [
+    protectionText(protectionOf(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, isLimited }),
+    assessment.findings.filter(({ code }) => DETAILED_CODES.has(code)).map(alarmLine),
+    labelled('note', [...notes, ...standbyNotes(stores)]),
+    labelled('warning', measurementsOf(hidden)),
+    windowText(changes && promisedWindow(catalog, changes, nowMs)),
+    labelled('note', changeLogNotes(catalog, changes, nowMs)),
+  ];
+}
+
+function standbyNotes({ facts }: ListedStores): string[] {
+  return idleDirectoriesOf(facts).map(
+    (store) => `another host takes the backups, so the directory of store ${store} on this host lacks them, and they show as incomplete`,
+  );
+}
+
+function daemonText({ cluster, stores, daemon, work }: StatusReport): Text {
+  const schedule = daemon?.schedule;
+  const awaitsFirstBackup = stores.kind === 'listed' && stores.catalog.backups.length === 0 && stores.firstSinceMs === undefined;
+  return [
+    schedule && awaitsFirstBackup && 'the daemon takes the first backup as soon as it starts',
+    schedule && nextRunsText(schedule),
+    work && workText(work, daemon?.startAdvice, cluster.backup.enabled),
+  ];
+}
+
+function viewOf({ etcd }: StatusFacts): ClusterView | undefined {
+  return etcd.kind === 'probed' ? etcd.view : undefined;
+}
+
+function sicknessIn({ etcd }: StatusFacts): Finding[] {
+  return etcd.kind === 'probed' ? sicknessOf(etcd.view) : [];
+}
+
+function measurementsOf(findings: readonly Finding[]): string[] {
+  return findings.map(({ measured }) => measured);
+}
+
+function alarmLine({ code, measured }: Finding): Text {
+  return colored('red', `${FINDINGS[code].title.toUpperCase()}: ${measured}`);
+}
+
+function errorText(subject: string, error: Error): Text {
+  return [`${subject}: ${error.message}`, error instanceof WardenError && error.hint !== undefined && hintLine(error.hint)];
+}

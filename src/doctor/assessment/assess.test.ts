@@ -1,0 +1,104 @@
+import { describe, expect, test } from 'vitest';
+import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts';
+import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { type BackupInventory, inventoryOf } from '../../backup/inventory/inventory.ts';
+import { readCatalog } from '../../catalog/read.ts';
+import { assessCluster } from './assess.ts';
+import { listedFactsOf } from './backups.ts';
+import type { BackupTaker } from './facts.ts';
+import { backupFaults } from './faults.ts';
+
+const NOW = Date.parse('2026-11-22T12:30:00Z');
+const HOURS = ['08', '09', '10', '11', '12'];
+const ACTIVE: BackupTaker = { kind: 'this-process' };
+const STANDBY: BackupTaker = { kind: 'other-host', daemon: 'h1 pid 7' };
+const EVERYONE: BackupTaker[] = [ACTIVE, STANDBY, { kind: 'this-host' }, { kind: 'unknown' }];
+
+/** @param counts how many of the five hourly backups each store has, from the oldest. `disk` is a directory. */
+async function listStores(counts: Readonly<Record<string, number>>, { isNewestCut = false } = {}): Promise<BackupInventory> {
+  const names = Object.keys(counts);
+  const stores = names.map((name) => memoryStore(name));
+  for (const [index, hour] of HOURS.entries()) {
+    const holders = stores.filter(({ name }) => index < counts[name]!);
+    const manifest = seedBackup(holders, { time: `2026-11-22T${hour}:00:00.000Z`, stores: names });
+    if (isNewestCut && hour === '12')
+      for (const { objects } of holders) objects.set(keyOfData(manifest), { body: Buffer.alloc(1), modified: new Date(NOW) });
+  }
+  const catalog = await readCatalog(stores, 'prod', { signal: new AbortController().signal });
+  const options = { policy: clusterConfig().retention, maxAgeMs: 2 * 3_600_000, now: new Date(NOW) };
+  return { ...inventoryOf(catalog, names, options), directories: ['disk'] };
+}
+
+function assess(inventory: BackupInventory, takenBy: BackupTaker) {
+  const drills = { enabled: false, maxAgeMs: Infinity, stores: [] };
+  const assessment = assessCluster({ backups: { ...listedFactsOf(inventory), drills, takenBy } }, NOW);
+  return {
+    codes: assessment.findings.map(({ code }) => code),
+    texts: assessment.findings.map(({ measured }) => measured),
+    isReady: assessment.unready.length === 0,
+    isProtected: assessment.isProtected,
+    failsStatus: backupFaults(assessment, NOW).length > 0,
+  };
+}
+
+const HEALTHY = { isReady: true, isProtected: true, failsStatus: false };
+const EXPOSED = { isReady: false, isProtected: false, failsStatus: true };
+
+describe.each(EVERYONE)('with backups taken by $kind', (takenBy) => {
+  test('recent backups in all stores protect the cluster', async () => {
+    expect(assess(await listStores({ disk: 5, bucket: 5 }), takenBy)).toMatchObject({ ...HEALTHY, codes: [] });
+  });
+
+  test('empty stores, old backups, a cut backup and a broken change log do not', async () => {
+    const changeLogBreak = { restorable: '41', stored: { lineage: 'L', revision: '50', storedMs: NOW } };
+    const inventories = {
+      'no-backup': await listStores({ disk: 0, bucket: 0 }),
+      'too-old': await listStores({ disk: 2, bucket: 2 }),
+      'verification-failed': await listStores({ disk: 5, bucket: 5 }, { isNewestCut: true }),
+      'changes-broken': { ...(await listStores({ disk: 5, bucket: 5 })), changeLogBreak },
+    };
+    for (const [code, inventory] of Object.entries(inventories))
+      expect(assess(inventory, takenBy)).toMatchObject({ ...EXPOSED, codes: [code] });
+  });
+
+  test('a bucket that has stopped receiving backups is reported, but does not fail `status`', async () => {
+    const result = assess(await listStores({ disk: 5, bucket: 2 }), takenBy);
+    expect(result).toMatchObject({ ...EXPOSED, failsStatus: false, codes: ['too-old', 'copies-missing'] });
+    expect(result.texts).toContain('store bucket lacks 3 backups; its newest backup is 3h30m old');
+  });
+
+  test('a repaired loss is a warning', async () => {
+    const losses = [{ store: 'bucket', kind: 'backups', foundMs: NOW, message: 'lost' }] as const;
+    expect(assess({ ...(await listStores({ disk: 5, bucket: 5 })), losses }, takenBy)).toMatchObject({
+      ...HEALTHY,
+      codes: ['backups-lost'],
+    });
+  });
+});
+
+describe.each([
+  ['empty', 0],
+  ['left from when the host was active', 2],
+])("a host's own directory that is %s", (_, disk) => {
+  test('is no problem on a standby', async () => {
+    expect(assess(await listStores({ disk, bucket: 5 }), STANDBY)).toMatchObject({ ...HEALTHY, codes: [] });
+  });
+
+  test('is only a warning while the election is unknown, as without quorum', async () => {
+    expect(assess(await listStores({ disk, bucket: 5 }), { kind: 'unknown' })).toMatchObject({ ...HEALTHY, codes: ['copies-missing'] });
+  });
+
+  test('makes the active daemon unready', async () => {
+    expect(assess(await listStores({ disk, bucket: 5 }), ACTIVE).isReady).toBe(false);
+  });
+
+  test('does not hide from a standby that the backups in the bucket are too old', async () => {
+    expect(assess(await listStores({ disk, bucket: 3 }), STANDBY)).toMatchObject({ ...EXPOSED, codes: ['too-old'] });
+  });
+
+  test('points a standby without a shared store to the active daemon', async () => {
+    const texts = [expect.stringContaining('the active daemon is h1 pid 7')];
+    expect(assess(await listStores({ disk }), STANDBY)).toMatchObject({ ...EXPOSED, texts });
+  });
+});

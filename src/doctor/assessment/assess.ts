@@ -1,0 +1,66 @@
+/**
+ * The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications
+ * only select from its result. It uses no clock, disk or network.
+ */
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import type { BackupFacts } from '../backups/facts.ts';
+import { deferToCauses } from '../host/symptoms.ts';
+import { SICKNESS_CODES } from '../members/sickness.ts';
+import { deferToSuccession } from '../members/succession.ts';
+import type { Finding } from '../types.ts';
+import { assessBackups } from './backups.ts';
+import type { ClusterFacts } from './facts.ts';
+import { monitoredFindings, withDoctorRun } from './monitored.ts';
+import { probedFindings } from './probed.ts';
+
+export interface Assessment {
+  /** Causes on this host and rival clusters come first. */
+  readonly findings: readonly Finding[];
+  /** The findings that make a daemon unready. */
+  readonly unready: readonly Finding[];
+  /** The backups as they count on this host. Undefined if they are off or unknown. */
+  readonly backups: BackupFacts | undefined;
+  readonly isProtected: boolean;
+}
+
+export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
+  const backups = facts.backups && assessBackups(facts.backups, nowMs);
+  const observed = observedFindings(facts, backups?.findings ?? [], nowMs);
+  const findings = explained(observed, facts);
+  return {
+    findings,
+    unready: findings.filter(({ code }) => FINDINGS[code].unready === true),
+    backups: backups?.counted,
+    isProtected: backups !== undefined && !findings.some(endsProtection),
+  };
+}
+
+/** Problems with etcd itself do not count: they may be serious, but the backups exist. */
+export function endsProtection({ code }: Pick<Finding, 'code'>): boolean {
+  return code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready === true;
+}
+
+/** Whether a restore would fail or lack data although the backups are intact. A finding explains why. */
+export function hasCaveat({ findings, backups }: Assessment): boolean {
+  const limits = backups?.inventory?.limits?.map(({ code }) => code) ?? [];
+  const caveats = new Set<string>([...SICKNESS_CODES, ...limits]);
+  // These limits leave the newest backup as it is.
+  caveats.delete('backup-unproved');
+  caveats.delete('backups-dropped');
+  return findings.some(({ code }) => caveats.has(code));
+}
+
+/** A command reports what its one probe shows. A daemon first waits whether a problem of the members lasts. */
+function observedFindings({ view, monitoring, checked = [] }: ClusterFacts, ofBackups: readonly Finding[], nowMs: number): Finding[] {
+  if (monitoring === undefined) return [...probedFindings(view), ...checked, ...ofBackups];
+  const current = [...ofBackups, ...monitoredFindings(monitoring, view, nowMs), ...checked];
+  return withDoctorRun(current, monitoring, view);
+}
+
+/** A symptom gets the advice of its cause. While two clusters run, no advice may change the members. */
+function explained(observed: readonly Finding[], { view, succession, causes = [] }: ClusterFacts): Finding[] {
+  const symptoms = deferToCauses([...(succession?.findings ?? []), ...observed], causes);
+  const findings = [...causes, ...symptoms];
+  return view === undefined ? findings : deferToSuccession(findings, view, succession?.state);
+}

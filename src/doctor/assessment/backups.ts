@@ -1,0 +1,78 @@
+/**
+ * Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
+ * that takes the backups fills its own.
+ */
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { evaluateBackups } from '../backups/evaluate.ts';
+import type { BackupFacts } from '../backups/facts.ts';
+import { forWatchedCluster } from '../backups/watched-cluster.ts';
+import type { Finding } from '../types.ts';
+import { evaluateGaps } from './change-log.ts';
+import type { HostBackupFacts } from './facts.ts';
+
+/** Only the active daemon copies to a store and drills it. */
+const UPKEEP_CODES: ReadonlySet<Finding['code']> = new Set(['copies-missing', 'base-backup-missing', 'drill-overdue']);
+
+/** Returns the facts that one inventory provides. */
+export function listedFactsOf(inventory: BackupInventory): Omit<BackupFacts, 'drills'> {
+  const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;
+  return { inventory, newest, newestComplete, unaccepted, disagreement: proof.disagreement, maxAgeMs };
+}
+
+export function assessBackups(facts: HostBackupFacts, nowMs: number): { readonly counted: BackupFacts; readonly findings: Finding[] } {
+  const counted = isOneCopyEnough(facts) ? countingOneCopy(facts) : facts;
+  const findings = [...evaluateBackups(counted, nowMs), ...evaluateGaps(facts.inventory?.window, facts.changesKeepMs, nowMs)];
+  const { takenBy } = facts;
+  if (takenBy.kind === 'watched')
+    return { counted, findings: findings.map((each) => forWatchedCluster(each, takenBy.cluster, takenBy.file)) };
+  if (takenBy.kind !== 'other-host') return { counted, findings };
+  const relevant = findings.filter((finding) => !isAboutIdleDirectory(finding, facts));
+  return { counted, findings: relevant.map((finding) => pointingToActiveHost(finding, takenBy.daemon, facts)) };
+}
+
+/** A backup must be in all its stores, unless this process cannot know what some of them hold. */
+function isOneCopyEnough(facts: HostBackupFacts): boolean {
+  const { takenBy, inventory } = facts;
+  if (inventory === undefined || takenBy.kind === 'this-process' || takenBy.kind === 'watched') return false;
+  const isStoreUnlisted = inventory.stores.some(({ error }) => error !== undefined);
+  const isDirectoryBehind = laggingDirectoriesOf(facts).length > 0;
+  return isStoreUnlisted || (isDirectoryBehind && takenBy.kind !== 'this-host');
+}
+
+function countingOneCopy(facts: BackupFacts): BackupFacts {
+  return { ...facts, counted: 'verified', newestComplete: facts.inventory?.newestVerified ?? facts.newestComplete };
+}
+
+/** Returns the directory stores that lack backups because another host takes them. */
+export function idleDirectoriesOf(facts: HostBackupFacts): string[] {
+  return facts.takenBy.kind === 'other-host' ? laggingDirectoriesOf(facts) : [];
+}
+
+function laggingDirectoriesOf({ inventory }: BackupFacts): string[] {
+  const { stores = [], directories = [] } = inventory ?? {};
+  return stores.filter(({ store, missing }) => missing > 0 && directories.includes(store)).map(({ store }) => store);
+}
+
+function isAboutIdleDirectory({ code, subject }: Finding, facts: HostBackupFacts): boolean {
+  const { inventory, newest } = facts;
+  if (inventory === undefined || subject === undefined || !idleDirectoriesOf(facts).includes(subject)) return false;
+  if (UPKEEP_CODES.has(code)) return true;
+  // The newest backup of an idle directory is an old one.
+  return code === 'verification-failed' && inventory.verification.failed.some(({ id, store }) => store === subject && id !== newest?.id);
+}
+
+/** Without a shared store, this host cannot confirm the backups, and could not restore after the loss of the other one. */
+function pointingToActiveHost(finding: Finding, daemon: string, { inventory }: BackupFacts): Finding {
+  const hasOnlyDirectories = inventory?.stores.every(({ store }) => inventory.directories?.includes(store)) === true;
+  const isAboutAge = finding.code === 'no-backup' || finding.code === 'too-old';
+  if (!hasOnlyDirectories || !isAboutAge) return finding;
+  return {
+    ...finding,
+    measured: `${finding.measured}; this host sees only its own directories, and the active daemon is ${daemon}`,
+    ...remedyWithNote(
+      'Run `etcd-warden status` on the host of the active daemon.',
+      'If the backups are only there, add a store that all hosts can read.',
+    ),
+  };
+}

@@ -1,0 +1,125 @@
+/** Assesses what a daemon has observed over time, and merges it with the daemon's last doctor run. */
+import type { ClusterView } from '../../etcd/types.ts';
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { DAEMON_FINDINGS } from '../../telemetry/findings/daemon.ts';
+import type { FindingCode } from '../../telemetry/findings/findings.ts';
+import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
+import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
+import { failureText } from '../backups/facts.ts';
+import { conditionsOf } from '../members/evaluate.ts';
+import { CUT_OFF, foreignMembers } from '../members/presence.ts';
+import { SICKNESS_CODES, sicknessOf } from '../members/sickness.ts';
+import { DISK_CODES, diskFindings } from '../quota/disk.ts';
+import type { Finding } from '../types.ts';
+import { evaluateLag } from './change-log.ts';
+import type { MaintenanceFacts, MonitoringFacts } from './facts.ts';
+
+/** Only a doctor run can find these backup problems. */
+const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
+  'store-refuses',
+  'backups-hidden',
+  'old-versions-stay',
+  'shared-device',
+] satisfies (keyof typeof BACKUP_FINDINGS)[]);
+/** The daemon evaluates these itself, so the results of an older doctor run do not count. */
+const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
+  ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
+  ...Object.keys(DAEMON_FINDINGS),
+  ...Object.keys(RECOVERY_FINDINGS),
+  ...SICKNESS_CODES,
+  ...Object.values(DISK_CODES),
+  ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
+]);
+
+/**
+ * One probe is enough to show these on the status page. Restarts cause some of them, so notifications and metrics wait
+ * for a doctor run.
+ */
+const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'foreign-member',
+  'removed-member',
+  'member-down',
+  'no-spare-member',
+  'member-unstarted',
+]);
+
+export function monitoredFindings(
+  { mode, maintenance, recording }: MonitoringFacts,
+  view: ClusterView | undefined,
+  nowMs: number,
+): Finding[] {
+  return [
+    ...alarmFindings(maintenance),
+    ...memberFindings(view, mode),
+    ...evaluateLag(recording, nowMs),
+    ...maintenanceFindings(maintenance),
+  ];
+}
+
+/** Adds what only a doctor run finds. Where the daemon has newer facts, the doctor run contributes only its remedy. */
+export function withDoctorRun(
+  current: readonly Finding[],
+  { mode, doctorFindings }: MonitoringFacts,
+  view: ClusterView | undefined,
+): Finding[] {
+  function hasNewerFacts({ code }: Finding): boolean {
+    if (DAEMON_EVALUATED_CODES.has(code)) return true;
+    if (view === undefined) return false;
+    return mode === 'immediate' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member';
+  }
+  const updated = current.map((finding) => withRemedyOf(doctorFindings, finding));
+  const remembered = doctorFindings.filter((finding) => !hasNewerFacts(finding));
+  // The assessment puts the causes first.
+  return [...updated, ...remembered].filter(({ role }) => role !== 'cause');
+}
+
+function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Finding {
+  const same = doctorFindings.find(
+    ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
+  );
+  return same === undefined ? finding : { ...same, measured: finding.measured, ...(finding.isCutOff && CUT_OFF) };
+}
+
+function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {
+  if (view === undefined) return [];
+  if (mode === 'confirmed') return [...sicknessOf(view), ...foreignMembers(view)];
+  const findings = conditionsOf(view).map(({ finding }) => finding);
+  return [...sicknessOf(view), ...findings.filter(({ code }) => IMMEDIATE_CODES.has(code))];
+}
+
+function alarmFindings({ signals, last, error, enabled }: MaintenanceFacts): Finding[] {
+  const findings: Finding[] = [];
+  if (signals?.noQuorum === true && signals.isCutOff === true) {
+    const summary = 'no member responds';
+    findings.push({ code: 'no-quorum', measured: `${summary}: this host cannot reach the endpoints`, summary, ...CUT_OFF });
+  } else if (signals?.noQuorum === true) {
+    const summary = 'the cluster has no quorum, or no member responds';
+    findings.push({ code: 'no-quorum', measured: `${summary}: etcd accepts no writes`, summary });
+  }
+  if (signals?.corrupt === true)
+    findings.push({
+      code: 'corrupt-alarm',
+      measured:
+        'the CORRUPT alarm is active: members have different data, so maintenance is suspended until an operator has repaired the cluster',
+    });
+  if (signals?.noSpace === true) {
+    const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);
+    const why = !enabled ? '; maintenance is disabled' : obstacle === undefined ? '' : `; not recovered yet: ${obstacle.message}`;
+    findings.push({ code: 'no-space', measured: `the NOSPACE alarm is active: etcd accepts no writes${why}` });
+  }
+  return findings;
+}
+
+export function maintenanceFindings({ enabled, last, error }: MaintenanceFacts): Finding[] {
+  if (!enabled) return [];
+  const refusal = last?.refusals.find(({ rule }) => !EXPECTED_REFUSALS.has(rule) && !(rule in DISK_CODES));
+  return [
+    ...diskFindings(last?.refusals ?? []),
+    ...(error === undefined
+      ? []
+      : [{ code: 'maintenance-failed' as const, measured: `the last maintenance round failed: ${failureText(error)}` }]),
+    ...(refusal === undefined
+      ? []
+      : [{ code: 'maintenance-refused' as const, measured: `a safety rule blocks maintenance: ${refusal.message} (${refusal.rule})` }]),
+  ];
+}

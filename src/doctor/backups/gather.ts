@@ -1,0 +1,53 @@
+/** Gathers the facts about the backups for `status` and `doctor`, from the same inventory that the daemon takes. */
+import { hostname } from 'node:os';
+import type { LastListing } from '../../backup/inventory/last-listing.ts';
+import type { Listing } from '../../backup/inventory/losses.ts';
+import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';
+import { foreignHistoryReason } from '../../backup/take/generation.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { describeHolder, type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
+import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { listedFactsOf } from '../assessment/backups.ts';
+import type { BackupTaker, HostBackupFacts } from '../assessment/facts.ts';
+
+export interface BackupSources extends Listing {
+  readonly cluster: ClusterConfig;
+  /** Must have been read before the change log was listed. */
+  readonly last: LastListing;
+  /** Undefined if no member responds. */
+  readonly view: ClusterView | undefined;
+  readonly probedAtMs: number;
+  /** The active daemon, if one is known. */
+  readonly elected: Holder | undefined;
+}
+
+export interface GatheredBackups extends ReviewedListing {
+  readonly facts: HostBackupFacts;
+}
+
+export async function gatherBackupFacts(sources: BackupSources, context: JobContext): Promise<GatheredBackups> {
+  const { cluster, catalog, last, view, probedAtMs, elected } = sources;
+  const { file, clusters } = context.config;
+  const { inventory, notes } = await reviewListing(sources, last, cluster, context, { clusterId: view && hex(view.clusterId) });
+  const isOnlyCluster = file !== undefined && Object.keys(clusters).length === 1;
+  // Without a configuration file, no daemon follows the default schedule.
+  const areDrillsScheduled = file !== undefined && cluster.drill.schedule.cron !== undefined;
+  const facts: HostBackupFacts = {
+    ...listedFactsOf(inventory),
+    cluster: isOnlyCluster ? undefined : catalog.cluster,
+    takenBy: backupTakerOf(elected),
+    disagreement: unrepaired(inventory.proof.disagreement, view),
+    foreign: view && foreignHistoryReason(catalog, view, probedAtMs),
+    changesKeepMs: cluster.changes.keepMs,
+    drills: { enabled: areDrillsScheduled, maxAgeMs: cluster.drill.maxAgeMs, stores: inventory.drills },
+  };
+  return { facts, inventory, notes };
+}
+
+function backupTakerOf(elected: Holder | undefined): BackupTaker {
+  if (elected === undefined) return { kind: 'unknown' };
+  return isOnHost(elected, hostname()) ? { kind: 'this-host' } : { kind: 'other-host', daemon: describeHolder(elected) };
+}
