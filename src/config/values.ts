@@ -1,4 +1,5 @@
 /** The configuration of a section. Its type is derived from the option table, so that each option is defined only once. */
+import type { SecretValidator } from './formats/secret-validators.ts';
 import type { FormatName, Option, RawValue } from './options/option.ts';
 import type { History } from '../util/units.ts';
 
@@ -10,8 +11,18 @@ export interface Secret {
   readonly file?: string | undefined;
   /** A warning, if this process can read the credential, but the running service has not received it. */
   readonly undelivered?: string | undefined;
+  /** Set if another process can read the secret from the same file. */
+  readonly source?: SecretSource | undefined;
   /** @throws WardenError `config-invalid` if the secret is missing or unusable */
   read(): string;
+}
+
+/** The file of a secret, and how to interpret its content. */
+export interface SecretSource {
+  readonly path: string;
+  readonly validate?: SecretValidator | undefined;
+  /** Whether to trim spaces at both ends. */
+  readonly trimSpaces?: boolean | undefined;
 }
 
 export interface Schedule {

@@ -10,7 +10,7 @@ import type { SecretValidator } from '../formats/secret-validators.ts';
 import type { Origin } from '../options/option.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
-import type { Secret } from '../values.ts';
+import type { Secret, SecretSource } from '../values.ts';
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -67,10 +67,16 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
 const SURROUNDING_LINE_BREAKS = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
 const SURROUNDING_WHITESPACE = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
 
-function checked(secret: Secret, { validate, trimSpaces }: SecretRequest): Secret {
-  const { origin } = secret;
+/** Opens a secret that another process has resolved. */
+export function secretAt(source: SecretSource, origin: string, files: FileAccess): Secret {
+  return checked(fileSecret(source.path, files, origin), source);
+}
+
+function checked(secret: Secret, { validate, trimSpaces = false }: Omit<SecretSource, 'path'>): Secret {
+  const { origin, source } = secret;
   return {
     ...secret,
+    source: source && { ...source, validate, trimSpaces },
     read() {
       const text = secret.read().replaceAll(trimSpaces ? SURROUNDING_WHITESPACE : SURROUNDING_LINE_BREAKS, '');
       if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
@@ -139,12 +145,16 @@ export function isPlain(entry: Entry): boolean {
   );
 }
 
+/** These paths name a different file in each process. */
+const PER_PROCESS_PATH = /^\/(?:proc\/|dev\/fd\/|dev\/stdin$)/;
+
 function fileSecret(path: string, files: FileAccess, credentialOrigin?: string): Secret {
   const origin = credentialOrigin ?? `file ${path}`;
   let cached: string | undefined;
   return {
     origin,
     file: credentialOrigin === undefined ? path : undefined,
+    source: PER_PROCESS_PATH.test(path) ? undefined : { path },
     read() {
       if (cached !== undefined) return cached;
       let text: string;
