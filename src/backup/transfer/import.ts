@@ -37,6 +37,7 @@ import { readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
 import { upload, type EncodedSnapshot, type StoreResult } from '../take/attempt.ts';
 import { Destinations } from '../take/destinations.ts';
+import { findRecipientsOfFile } from './import-recipients.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/publish.ts';
@@ -66,7 +67,7 @@ export interface ImportLine {
   readonly plainBytes: number;
   readonly storedBytes: number;
   readonly stores: readonly StoreResult[];
-  /** Set if the backup is in plain text, although the newest backup of the cluster is encrypted. */
+  /** Set if the backup is not encrypted as the user may expect. */
   readonly warning?: string;
 }
 
@@ -83,13 +84,16 @@ export async function importSnapshot(
   context: JobContext,
 ): Promise<ImportLine> {
   const { signal, logger, config, progress } = context;
-  const { recipients, identities } = request;
+  const { identities } = request;
   const signer = loadSigner(settingsOf(config, request.cluster));
   const started = performance.now();
-  const { mtime, size } = await stat(path).catch(async (error: NodeJS.ErrnoException) => {
+  const info = await stat(path).catch(async (error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw await diskError(error, 'open', path, 0);
     throw new WardenError('nothing-found', `there is no file ${path}`, { cause: error });
   });
+  const { mtime, size } = info;
+  const inherited = request.recipients.length === 0 && info.isFile() ? await findRecipientsOfFile(path, identities) : [];
+  const recipients = [...request.recipients, ...inherited];
   const given = request.time === undefined ? undefined : { time: request.time, undated: false };
   const destinations = new Destinations(stores, logger);
   const catalog = await readTrustedCatalog(stores, request.cluster, context);
@@ -126,7 +130,10 @@ export async function importSnapshot(
       const { keyCount } = scanResult;
       const databaseSha256 = plain.databaseSha256.toString('hex');
       const earlier = importedBefore(catalog, databaseSha256, destinations.ready, given !== undefined);
-      if (earlier !== undefined) return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [] };
+      if (earlier !== undefined) {
+        const isExposed = recipients.length > 0 && earlier.stored.encryption === 'none';
+        return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [], ...(isExposed && { warning: STORED_IN_PLAIN_TEXT }) };
+      }
       const { members } = await readStoredMembers(await openBolt(opened, signal), signal);
       // An unwrapped file with a trailer has the same bytes as the backup.
       const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
@@ -156,10 +163,8 @@ export async function importSnapshot(
       }
       const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
       logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
-      const newest = catalog.backups.findLast((backup) => !isImported(backup));
-      const isExposed = recipients.length === 0 && newest !== undefined && isEncrypted(newest);
-      const warning = 'not encrypted, unlike the other backups: delete it, and import it again with --recipients';
-      return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(isExposed && { warning }) };
+      const warning = encryptionWarningOf(catalog, request, inherited);
+      return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(warning !== undefined && { warning }) };
     } finally {
       await scan?.close();
       await collector?.close();
@@ -169,6 +174,17 @@ export async function importSnapshot(
   } finally {
     await file.close();
   }
+}
+
+const STORED_IN_PLAIN_TEXT = 'that backup is not encrypted: delete it, and import the file again';
+
+/** @param inherited the recipients that were derived from the file */
+function encryptionWarningOf({ backups }: Catalog, { recipients }: ImportRequest, inherited: readonly string[]): string | undefined {
+  if (recipients.length > 0) return undefined;
+  if (inherited.length > 0) return 'no recipients are set, so the backup is encrypted only for the identity that decrypted the file';
+  const newest = backups.findLast((backup) => !isImported(backup));
+  if (newest === undefined || !isEncrypted(newest)) return undefined;
+  return 'not encrypted, unlike the other backups: delete it, and import it again with --recipients';
 }
 
 async function publish(
