@@ -26,6 +26,8 @@ export interface ArchiveWriterOptions {
   /** The age recipients. An empty list disables encryption. */
   readonly recipients: readonly string[];
   readonly signal: AbortSignal;
+  /** Reserves room for a checksum that needs no key. End such an archive with `finishSelfChecking`. */
+  readonly selfChecking?: boolean;
   /** Receives the plain bytes in file order, one block at a time. Must not throw, and must not retain the block. */
   readonly onPlain?: ((block: Buffer) => void) | undefined;
 }
@@ -49,7 +51,7 @@ export interface FinishedSpool {
 /** @throws WardenError `disk-full`, `disk-failed`, `config-invalid` (a recipient) */
 export async function createArchiveWriter(options: ArchiveWriterOptions): Promise<ArchiveWriter> {
   options.signal.throwIfAborted();
-  const age = options.recipients.length === 0 ? undefined : await createHeader(options.recipients);
+  const age = options.recipients.length === 0 ? undefined : await createHeader(options.recipients, options.selfChecking);
   const spool = await createSpool(options.spoolPath, maxStoredBytes(options.maxPlainBytes, age?.header.length));
   return new ArchiveWriter(spool, { ...options, age });
 }

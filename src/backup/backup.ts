@@ -35,7 +35,7 @@ import type { Head } from '../mvcc/head.ts';
 import { findSharedDeviceWarning } from '../platform/shared-device.ts';
 import { command } from '../util/quote.ts';
 import { READABLE } from '../store/local/network-share.ts';
-import { clusterOf, withStores } from '../store/stores.ts';
+import { clusterOf, targetStoresOf, withStores } from '../store/stores.ts';
 import { StoreFull } from '../store/store-full.ts';
 import type { Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
@@ -244,7 +244,8 @@ class BackupRun {
     const { request, cluster, stores, coordination, context } = params;
     const { name, keyPrefix } = cluster;
     this.#runContext = params;
-    this.#destinations = new Destinations(stores, context.logger);
+    const targets = stores.filter(({ name }) => cluster.backup.baseStores?.includes(name) !== true);
+    this.#destinations = new Destinations(targets, context.logger);
     const { logger, progress } = context;
     const { manual } = request;
     this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: backupLockPurpose(name), keyPrefix, logger, manual, progress });
@@ -295,7 +296,10 @@ class BackupRun {
         return { result: skippedResult(cluster.name, this.#warnings) };
       const mayReuse = waitedFor !== undefined && request.acceptLessProtection !== true;
       if (mayReuse && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
-        return { result: resultOfConcurrentBackup(assignment.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
+        return {
+          result: resultOfConcurrentBackup(assignment.parent, targetStoresOf(cluster), waitedFor, context.now().getTime()),
+          catalog,
+        };
       await afterListing?.(catalog);
       const locked = { ...context, signal: AbortSignal.any([signal, this.#lock.signal]) };
       return await this.#take(locked, view, catalog, assignment).catch(async (error: unknown) => {
@@ -606,7 +610,7 @@ class BackupRun {
       startedAt: this.#startedAt,
       label: request.label ?? cluster.backup.label,
       totalMs: performance.now() - this.#started,
-      stores: cluster.backup.stores,
+      stores: targetStoresOf(cluster),
       warnings: this.#warnings,
       voters: view.listed === undefined ? undefined : view.voters,
     });

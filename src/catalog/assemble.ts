@@ -127,7 +127,7 @@ function assembleBackup(
     // `keyCount` shows that the entire backup was read. A proof is not required, because members may reject the request for one.
     const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || intactMs.content !== undefined;
     const verified = isIntact && suspect === undefined && !differs && wasRead;
-    const files = filesOf(scan, manifest);
+    const files = filesOf(scan, manifest, verifies[0]);
     return [
       {
         store,
@@ -220,11 +220,14 @@ function dataOf(scan: StoreScan, { cluster, id, stored }: Manifest): Copy['data'
 }
 
 /** Unless the manifest lists separate stores for the files, every copy must include them. */
-function filesOf(scan: StoreScan, { cluster, id, files }: Manifest): Copy['files'] {
+function filesOf(scan: StoreScan, { cluster, id, files }: Manifest, newestVerify: FoundCheck | undefined): Copy['files'] {
   if (files === undefined) return undefined;
   const object = scan.files.get(filesKey(cluster, id));
   if (object === undefined && files.stores?.includes(scan.store) === false) return undefined;
-  return object?.size === files.bytes ? 'present' : 'missing';
+  if (object?.size !== files.bytes) return 'missing';
+  // An object that is newer than the check has replaced the damaged one.
+  const isDamaged = newestVerify?.check?.files === 'failed' && newestVerify.modified >= object.modified;
+  return isDamaged ? 'missing' : 'present';
 }
 
 function differenceOf(scan: StoreScan, manifest: Manifest): Anomaly[] {

@@ -19,7 +19,7 @@ export interface Copy {
   readonly manifest: 'present' | 'missing' | 'unreadable' | 'newer-schema';
   /** `wrong-size`: the size differs from the size in the manifest. */
   readonly data: 'present' | 'missing' | 'wrong-size';
-  /** The state of the host files, if this store should have them. A wrong size also counts as `missing`. */
+  /** The state of the host files, if this store should have them. A wrong size and damage that a check found also count as `missing`. */
   readonly files?: 'present' | 'missing';
   /** The newest verify check, or an older check that failed at a level that no later check reached. */
   readonly check: Check | undefined;
@@ -55,6 +55,8 @@ export interface Backup {
   readonly pruned?: readonly string[];
   /** The stores that lack this backup although their change log needs it. See src/changes/store-bases.ts. */
   readonly baseFor?: readonly string[];
+  /** The stores that get only base backups, and will need this one after the recovery window has moved on. */
+  readonly nextBaseFor?: readonly string[];
   /** The backup has a signature outside `manifest`, such as from `sign`. Signatures are verified only if there are trusted keys. */
   readonly signedLater?: true;
   /** The reason for the hold, if the backup is held. */

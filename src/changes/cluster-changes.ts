@@ -9,8 +9,8 @@ import { readStoredChanges, type StoredChanges, type StoredSegment } from './seg
 import { withBaseBackups } from './store-bases.ts';
 
 export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {
-  /** The stores that hold the change log, but are configured to get no backups. */
-  readonly withoutBackups?: readonly string[];
+  /** The holders that are configured to have the whole change log. */
+  readonly recordedTo?: readonly string[];
 }
 
 /** Stores that could not be listed before are not queried again. */
@@ -43,10 +43,11 @@ export async function readClusterChanges(
     const failed = new Set([...unreachable, ...stored.unreachable].map(({ store }) => store));
     const configured = keepMs === undefined ? [] : (settings?.changes.stores ?? []);
     const isHolder = (name: string): boolean => configured.includes(name) || stored.segments.some((each) => each.stores.includes(name));
-    const withoutBackups = configured.filter((name) => settings?.backup.stores.includes(name) === false);
-    const holders = stores.map(({ name }) => name).filter((name) => !failed.has(name) && !withoutBackups.includes(name) && isHolder(name));
+    const baseStores = settings?.backup.baseStores ?? [];
+    const holders = stores.map(({ name }) => name).filter((name) => !failed.has(name) && isHolder(name));
+    const recordedTo = holders.filter((name) => configured.includes(name));
     const isUnknown = configured.length > 0 && configured.every((name) => failed.has(name));
-    return { ...stored, keepMs, holders, withoutBackups, ...(isUnknown && { unknownOn: configured }) };
+    return { ...stored, keepMs, holders, recordedTo, baseStores, ...(isUnknown && { unknownOn: configured }) };
   });
 }
 
@@ -60,7 +61,7 @@ export async function readChangesAndBases(
   return { catalog: withBaseBackups(catalog, changes, context.now().getTime()), changes };
 }
 
-/** Also opens the stores that hold only the change log, unless the command is restricted to certain stores. */
+/** Also opens the stores of the change log that `--from` or `--to` leaves out, unless the caller has left out further stores. */
 export async function withChangesStores<Result>(
   stores: readonly Store[],
   cluster: string,

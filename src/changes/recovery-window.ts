@@ -15,7 +15,7 @@ export interface TimedRevision {
 
 /**
  * `other-history`: the cluster was restored or replaced. `compacted`: etcd had compacted the changes
- * before they were recorded or part of a backup.
+ * before a backup included them, and the change log lacks them: they were not recorded, or their segments are lost.
  */
 export type GapReason = 'other-history' | 'compacted';
 

@@ -1,6 +1,7 @@
 /** Removes change log segments from the stores, oldest first. */
 import { asError } from '../errors.ts';
 import type { CallOptions, Store } from '../store/types.ts';
+import { damageMarkKey } from './segments/segments.ts';
 import type { StoredSegment } from './segments/stored-segments.ts';
 
 /** The outcome, for one store, of removing the segments that the recovery window no longer needs. */
@@ -43,7 +44,10 @@ async function removeFrom(store: Store, segments: readonly StoredSegment[], sign
       try {
         const result = await store.delete(segment.key, { signal });
         if (result.outcome === 'kept') stopped = { outcome: 'locked', detail: keptText(result) };
-        else removed.push(segment);
+        else {
+          if (segment.damaged === true) await store.delete(damageMarkKey(segment), { signal });
+          removed.push(segment);
+        }
       } catch (error) {
         signal.throwIfAborted();
         stopped = { outcome: 'failed', detail: asError(error).message };

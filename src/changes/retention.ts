@@ -13,12 +13,16 @@ type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'store
 
 export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
+  /** The copies that a verification has marked as damaged. They are not in `segments`. */
+  readonly damaged?: readonly S[];
   /** How far back point-in-time recovery reaches. Undefined: as far as the change log goes. */
   readonly keepMs: number | undefined;
   /** The stores of the change log, if none of them could be listed. */
   readonly unknownOn?: readonly string[];
   /** The listed stores that hold both backups and the change log. */
   readonly holders?: readonly string[];
+  /** The stores that get only the backups that their change log needs. */
+  readonly baseStores?: readonly string[];
 }
 
 /** Allows for clock skew between stores and hosts. */
@@ -109,6 +113,19 @@ export function obsoleteSegments<S extends ListedSegment>(
       return true;
     });
   });
+}
+
+/** A damaged segment stays as long as it would if it were intact, because an operator may still replace it. */
+export function obsoleteDamagedSegments<S extends ListedSegment>(
+  catalog: Catalog,
+  stores: readonly string[],
+  changes: KeptChanges<S>,
+  nowMs: number,
+): S[] {
+  const damaged = new Set(changes.damaged);
+  if (damaged.size === 0) return [];
+  const asIfIntact = { ...changes, segments: [...changes.segments, ...damaged] };
+  return obsoleteSegments(catalog, stores, asIfIntact, nowMs).filter((segment) => damaged.has(segment));
 }
 
 function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBackup[] {

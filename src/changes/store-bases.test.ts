@@ -34,9 +34,11 @@ function recording(rules: Parameters<typeof twoStores>[1], keepHours: number) {
     recorded,
     read,
     /** Records the changes since the last backup, unless there is a gap, and takes the next. */
-    advance(hours: number, { up = stores, gap = false, lost = false, history = 0 } = {}): void {
+    advance(hours: number, { up = stores, gap = false, lost = false, history = 0, backupTo = stores } = {}): void {
       const last = BigInt(100 + 10 * manifests.length);
-      setup.backUp(hours, up, {
+      const reached = up.filter((store) => backupTo.includes(store));
+      setup.backUp(hours, reached, {
+        stores: backupTo.map(({ name }) => name),
         revision: String(last),
         compactRevision: String(last - BigInt(history)),
         marks: [{ time: new Date(setup.state.nowMs + hours * HOUR_MS).toISOString(), revision: String(last) }],
@@ -105,6 +107,22 @@ test('a store that lost segments is named, and keeps the base for the changes af
   expect(await it.copyMissing()).toEqual(['bucket 2']);
   await it.prune();
   expect(await it.canRestore(it.bucket, 125n)).toBe(true);
+});
+
+test('a store that gets only base backups restores the moving window alone, with one copy every half window', async () => {
+  const it = recording({ disk: { keepLast: 2 }, bucket: { keepLast: 3 } }, 24);
+  Object.assign(it.cluster.backup, { baseStores: ['bucket'] });
+  const copies: string[] = [];
+  for (let step = 0; step < 32; step += 1) {
+    it.advance(3, { backupTo: [it.disk] });
+    copies.push(...(await it.copyMissing()));
+    const { lines } = await it.prune();
+    expect(lines.filter(({ waitsFor }) => waitsFor !== undefined)).toEqual([]);
+    for (const { first } of it.recorded.slice(-8)) expect(await it.canRestore(it.bucket, first)).toBe(true);
+  }
+  expect(copies).toEqual([0, 4, 8, 12, 16, 20, 24, 28].map((number) => `bucket ${number}`));
+  expect(it.on(it.bucket)).toEqual([20, 24, 28]);
+  expect((await listSegments(it.bucket, 'prod', it.context)).length).toBeLessThan(14);
 });
 
 test('for all rules, gaps and outages, each store alone restores what status promises, and no pruned copy comes back', async () => {

@@ -18,7 +18,7 @@ interface History {
   readonly from: bigint;
 }
 
-/** Sets `baseFor`. A copy that the change log needs is missing, not pruned. */
+/** Sets `baseFor` and `nextBaseFor`. A copy that the change log needs is missing, not pruned. */
 export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefined, nowMs: number): Catalog {
   if (changes === undefined) return catalog;
   const histories = historiesOf(catalog, changes, nowMs);
@@ -32,7 +32,23 @@ export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefin
     const copies = [...backup.copies, ...needed.map(missingCopy)];
     return { ...rest, baseFor, state: 'partial', copies, ...(others.length > 0 && { pruned: others }) };
   });
-  return { ...catalog, backups };
+  return { ...catalog, backups: withNextBases(backups, changes) };
+}
+
+/**
+ * Gives each store that gets only base backups the newest one every half window. With only its first base, its change log
+ * could never be shortened.
+ */
+function withNextBases(backups: readonly Backup[], { baseStores = [], holders = [], keepMs }: KeptChanges): readonly Backup[] {
+  const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && isBase(backup));
+  if (newest === undefined || keepMs === undefined || baseStores.length === 0) return backups;
+  const recent = backups.filter(
+    ({ manifest, asOfMs }) => manifest.lineage === newest.manifest.lineage && newest.asOfMs - asOfMs < keepMs / 2,
+  );
+  const provided = new Set(recent.flatMap((backup) => [...sourcesOf(backup), ...(backup.baseFor ?? [])]));
+  const nextBaseFor = baseStores.filter((store) => holders.includes(store) && !provided.has(store));
+  if (nextBaseFor.length === 0) return backups;
+  return backups.map((backup) => (backup === newest ? { ...backup, nextBaseFor } : backup));
 }
 
 /** Stores with different rules reach differently far beyond `changes.keep`. That part is promised only if all have it. */

@@ -572,7 +572,9 @@ describe('commands that change stores', () => {
     writeFileSync(config, `stateDir: ${directory}/state\nclusters: {prod: {${cluster}}}\nstores: {${storeEntries}}\n`);
     const { code, errLines } = await call(['delete', '20261120T01', '--config', config]);
     expect(code).toBe(14);
-    expect(errLines[0]).toContain('cannot list the change log on nas');
+    expect(errLines[0]).toContain('store nas could not be listed');
+    const fromDisk = await call(['delete', '20261120T01', '--from', 'disk', '--config', config]);
+    expect(fromDisk.errLines[0]).toContain('cannot list the change log on nas');
     expect(manifests(path)).toHaveLength(3);
   });
 

@@ -65,6 +65,7 @@ const fullCheck = {
   manifest: 'eJw=',
   reason: 'x',
   code: 'x',
+  files: 'failed',
   objects: ['d'.repeat(64)],
   cluster: 'prod',
   signature: 'x',

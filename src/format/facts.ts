@@ -60,6 +60,7 @@ export const CHECK_FIELDS: Fields<Check> = {
   drill: optional(record<DrillStats>(DRILL_FIELDS)),
   reason: optional(text),
   code: optional(text),
+  files: optional(oneOf('failed')),
   manifest: optional(packed),
   objects: optional(list(sha256, MAX_OBJECTS)),
   cluster: optional(name),

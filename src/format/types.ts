@@ -210,6 +210,8 @@ export interface Check {
   readonly reason?: string;
   /** The error code behind the reason. */
   readonly code?: string;
+  /** For `verify`: the host files of the backup are damaged. */
+  readonly files?: 'failed';
   /** The SHA-256 digests of other stored objects that this check's signature also covers. Such a check asserts nothing else. */
   readonly objects?: readonly string[];
   /** Present in signed facts, because the signature does not cover the object key. */

@@ -13,7 +13,7 @@ import { statObject, walk } from './local/list.ts';
 import { readSmallFile, replaceSmallFile } from './local/small-file.ts';
 import type { ObjectInfo, Store } from './types.ts';
 
-const RESULT_KEY = /^.+\/checks\/[^/]+\/[^/]+-(?:verify|drill|ended)-[^/]+$/;
+const RESULT_KEY = /^.+\/(?:checks\/[^/]+\/[^/]+-(?:verify|drill|ended)-[^/]+|changes\/[^/]+\/[^/]+\.damaged)$/;
 
 export function withLocalResults(store: Store, directory: string): Store {
   const localPathOf = (key: string): string | undefined => (RESULT_KEY.test(key) ? join(directory, key) : undefined);

@@ -63,6 +63,11 @@ export function clusterOf(config: Config, name: string): ClusterConfig {
   return watched === undefined || Object.hasOwn(clusters, name) ? configured('cluster', clusters, name) : { ...watched, name };
 }
 
+/** Returns the stores that get every new backup. */
+export function targetStoresOf({ backup: { stores, baseStores = [] } }: Pick<ClusterConfig, 'backup'>): string[] {
+  return stores.filter((store) => !baseStores.includes(store));
+}
+
 function configured<T>(kind: string, entries: Readonly<Record<string, T>>, name: string): T {
   const entry = entries[name];
   if (entry !== undefined) return entry;

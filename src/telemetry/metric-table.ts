@@ -72,7 +72,10 @@ export const METRICS = {
     ['cluster', 'reason'],
     'reason: no-backup, too-old, newest-lost, copy-failed, changes-broken',
   ),
-  etcd_warden_backup_copies_missing: gauge('Number of backups that are missing or incomplete in the store.', CLUSTER_STORE),
+  etcd_warden_backup_copies_missing: gauge(
+    'Number of backups and change log segments that are missing or incomplete in the store.',
+    CLUSTER_STORE,
+  ),
   etcd_warden_backup_stores_deferred_total: counter(
     'Backups that did not wait for a slow store; the daemon copies them to that store later.',
     CLUSTER_STORE,
@@ -125,6 +128,10 @@ export const METRICS = {
     'level: stored, content, proved; outcome: ok, failed, inconclusive',
   ),
   etcd_warden_verify_failed: gauge('1 while the newest backup in the store fails verification.', CLUSTER_STORE),
+  etcd_warden_changes_verify_failed: gauge(
+    '1 if the last verification of the change log found new damage, or segments that the daemon cannot use.',
+    ['cluster'],
+  ),
 
   etcd_warden_drill_last_success_timestamp_seconds: gauge(
     'Time of the last successful drill from the store; level started runs etcd, and level offline only checks the restored files.',

@@ -128,3 +128,17 @@ describe('the last checks of stored backups', () => {
     expect(summary).toMatchObject({ due: [{ id: own.id }], lastMs: undefined });
   });
 });
+
+test('a copy whose last result is unreadable is due at once, until it has a newer result', async () => {
+  const store = memoryStore('local');
+  const older = seedBackup([store], { time: '2026-11-21T01:00:00.000Z' });
+  const newest = seedBackup([store], { time: '2026-11-21T02:00:00.000Z' });
+  const result = { id: older.id, kind: 'verify', store: 'local', level: 'proved', outcome: 'ok' } as const;
+  const dueIds = async (): Promise<string[]> =>
+    summarizeVerification(await readCatalog([store], 'prod', { signal }), ['local'], daily, NOW).due.map(({ id }) => id);
+  const key = seedCheck([store], { ...result, time: '2026-11-21T03:00:00.000Z' });
+  store.objects.set(key, { body: Buffer.from('{'), modified: store.now });
+  expect(await dueIds()).toEqual([newest.id, older.id]);
+  seedCheck([store], { ...result, time: '2026-11-21T04:00:00.000Z' });
+  expect(await dueIds()).toEqual([newest.id]);
+});

@@ -3,6 +3,7 @@
  * checked copies, as many as are needed to check every copy in time.
  */
 import { hasCompleteCopy } from '../catalog/copies.ts';
+import { parseKey } from '../format/object-keys.ts';
 import type { Check } from '../format/types.ts';
 import { isArchivedResult } from './drill-summary.ts';
 import { isImported, type Backup, type Catalog, type Copy } from '../catalog/types.ts';
@@ -43,8 +44,9 @@ export function summarizeVerification(
 ): VerificationSummary {
   const held = stores.map((store) => ({ store, copies: copiesOn(catalog, store) })).filter(({ copies }) => copies.length > 0);
   const checks = held.map(({ copies }) => copies.map(({ copy }) => checkedMs(copy)).reduce(later, undefined));
+  const unreadable = unreadableChecksOf(catalog);
   return {
-    due: policy === undefined ? [] : held.flatMap(({ store, copies }) => dueOn(store, copies, policy, nowMs)),
+    due: policy === undefined ? [] : held.flatMap(({ store, copies }) => dueOn(store, copies, unreadable, policy, nowMs)),
     sound: held.flatMap(({ store, copies }) =>
       isArchived(copies)
         ? []
@@ -95,6 +97,7 @@ function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined {
 function dueOn(
   store: string,
   copies: readonly StoredCopy[],
+  unreadable: ReadonlySet<string>,
   { everyMs, intervalMs }: VerificationPolicy,
   nowMs: number,
 ): DueVerification[] {
@@ -108,7 +111,16 @@ function dueOn(
     .filter(({ sinceMs }) => sinceMs > nowMs || nowMs - sinceMs >= everyMs / 2)
     .sort((a, b) => a.sinceMs - b.sinceMs)
     .slice(0, quota);
-  return [newest, ...others.map(({ held }) => held)].filter((held) => held !== undefined).map(({ backup }) => ({ id: backup.id, store }));
+  // An unreadable check counts as a failure until a newer one succeeds.
+  const inDoubt = copies.filter(({ backup, copy }) => unreadable.has(backup.id) && copy.check === undefined);
+  const due = new Set([newest, ...inDoubt, ...others.map(({ held }) => held)]);
+  return [...due].filter((held) => held !== undefined).map(({ backup }) => ({ id: backup.id, store }));
+}
+
+/** Returns the IDs of the backups that have an unreadable verification result. */
+function unreadableChecksOf({ oddities }: Catalog): ReadonlySet<string> {
+  const keys = oddities.filter(({ kind }) => kind === 'unreadable-check').map(({ key }) => parseKey(key));
+  return new Set(keys.flatMap((key) => (key?.type === 'check' && key.kind === 'verify' ? key.id : [])));
 }
 
 /** The last check at any level, with any result. */

@@ -70,9 +70,10 @@ export async function verifyCopy(
     const fields = { id, store: store.name, level: wanted, err: error };
     context.logger.error(fields, isDamaged ? 'the backup is damaged' : 'the backup could not be verified');
   }
-  await record({ ...result, level: recordedLevel }, manifest.cluster, store, context);
   const files = await checkStoredFiles(backup, store, context);
-  return files === undefined ? result : { ...result, files };
+  if (files !== undefined) result = { ...result, files };
+  await record({ ...result, level: recordedLevel }, manifest.cluster, store, context);
+  return result;
 }
 
 /**
@@ -113,11 +114,17 @@ function levelOfDamage(error: Error, code: ErrorCode, requested: VerifyLevel): V
 
 const CONTENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
 
-async function record({ id, level, outcome, reason, code }: VerifyLine, cluster: string, store: Store, context: JobContext): Promise<void> {
+async function record(
+  { id, level, outcome, reason, code, files }: VerifyLine,
+  cluster: string,
+  store: Store,
+  context: JobContext,
+): Promise<void> {
   const { signal, logger } = context;
   try {
     const why = { ...(reason === undefined ? {} : { reason }), ...(code === undefined || outcome === 'ok' ? {} : { code }) };
-    const check = { kind: 'verify', id, store: store.name, level, outcome, ...why } as const;
+    const ofFiles = files?.outcome === 'failed' ? { files: files.outcome } : {};
+    const check = { kind: 'verify', id, store: store.name, level, outcome, ...why, ...ofFiles } as const;
     const dated = await dateAfterStoredChecks(['verify'], [store], { cluster, id }, factContext(context, cluster));
     await writeCheck([store], cluster, check, dated);
   } catch (error) {

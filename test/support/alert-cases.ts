@@ -101,6 +101,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdWardenBackupSuspect: gauge('etcd_warden_backup_suspect', C, 1, 0),
   EtcdWardenCopiesMissing: gauge('etcd_warden_backup_copies_missing', `${C},store="s3"`, 2, 0),
   EtcdWardenVerifyFailed: gauge('etcd_warden_verify_failed', `${C},store="s3"`, 1, 0),
+  EtcdWardenChangesVerifyFailed: gauge('etcd_warden_changes_verify_failed', C, 1, 0),
   EtcdWardenVerifyOverdue: {
     at: '60h',
     fires: { [`etcd_warden_verify_last_success_timestamp_seconds{${C},store="s3",level="stored"}`]: `0${LONG}` },

@@ -144,6 +144,7 @@ export const EMPTY: { readonly [V in JobKind]?: JobResult<V> } = {
   join: [],
   deliver: { waiting: 0 },
   verify: [],
+  'verify-changes': [],
   drill: [],
   others: { clusters: [], failed: {}, empty: [], isCut: false },
   doctor: { cluster: 'prod', atMs: 0, checks: [], memory: { learned: {} } },

@@ -94,7 +94,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${maxOverActiveDaemons('etcd_warden_backup_copies_missing', 'cluster, store')} > 0`,
       after: '2h',
       severity: 'warning',
-      summary: 'Store {{ $labels.store }} is missing {{ $value }} backups of {{ $labels.cluster }}',
+      summary: 'Store {{ $labels.store }} is missing {{ $value }} backups or change log segments of {{ $labels.cluster }}',
       check: 'The daemon log, and `etcd-warden list`.',
     },
     {
@@ -104,6 +104,15 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: 'The newest backup of {{ $labels.cluster }} in store {{ $labels.store }} is damaged',
       check: '`etcd-warden verify latest` shows the first damaged location.',
+    },
+    {
+      name: 'EtcdWardenChangesVerifyFailed',
+      expr: `${maxOverActiveDaemons('etcd_warden_changes_verify_failed')} == 1`,
+      severity: 'warning',
+      summary: 'The change log of {{ $labels.cluster }} did not pass its last verification',
+      means: 'Segments or their base backups were damaged, or segments are unreadable, unsigned, or encrypted for a missing identity.',
+      check: '`etcd-warden verify` shows whether the problem remains.',
+      act: "Fix the cause that it names. The alert clears after the daemon's next verification.",
     },
     {
       name: 'EtcdWardenVerifyOverdue',

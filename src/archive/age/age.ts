@@ -19,6 +19,8 @@ export const MAX_HEADER_LENGTH = 256 * 2 ** 10;
  */
 export interface AgeKey {
   readonly payloadKey: Buffer;
+  /** Authenticates the header. */
+  readonly macKey: Buffer;
   /** The length of the header and nonce, which precede the first payload chunk. */
   readonly headerLength: number;
 }
@@ -48,9 +50,19 @@ export async function parseIdentities(text: string, origin: string): Promise<str
   return identities;
 }
 
-/** @throws WardenError `config-invalid` for the first string that is not a recipient (`age1...`) */
-export async function createHeader(recipients: readonly string[]): Promise<{ readonly header: Buffer; readonly key: AgeKey }> {
-  const { Encrypter } = await import('age-encryption');
+/** The type of the stanza that holds the checksum of a self-checking archive. Readers ignore stanzas of unknown types. */
+export const CHECKSUM_STANZA = 'etcd-warden-sha256';
+const CHECKSUM_LENGTH = 32;
+
+/**
+ * @param reservesChecksum ends the header with a stanza that src/archive/self-checking.ts fills in
+ * @throws WardenError `config-invalid` for the first string that is not a recipient (`age1...`)
+ */
+export async function createHeader(
+  recipients: readonly string[],
+  reservesChecksum = false,
+): Promise<{ readonly header: Buffer; readonly key: AgeKey }> {
+  const { Encrypter, Stanza } = await import('age-encryption');
   const encrypter = new Encrypter();
   for (const [index, recipient] of recipients.entries()) {
     try {
@@ -68,7 +80,8 @@ export async function createHeader(recipients: readonly string[]): Promise<{ rea
   encrypter.addRecipient({
     wrapFileKey(key) {
       fileKey = Buffer.from(key);
-      return []; // this recipient adds no stanza; it only reads the key
+      // This recipient wraps nothing; it only reads the key.
+      return reservesChecksum ? [new Stanza([CHECKSUM_STANZA], new Uint8Array(CHECKSUM_LENGTH))] : [];
     },
   });
   const empty = Buffer.from(await encrypter.encrypt(new Uint8Array(0)));
@@ -76,7 +89,7 @@ export async function createHeader(recipients: readonly string[]): Promise<{ rea
   // Use a fresh nonce: the package has already used its own for an empty payload with the same file key.
   const nonce = randomBytes(PAYLOAD_NONCE_LENGTH);
   const header = Buffer.concat([text, nonce]);
-  return { header, key: payloadKey(fileKey!, nonce, header.length) };
+  return { header, key: deriveKeys(fileKey!, nonce, header.length) };
 }
 
 /**
@@ -108,7 +121,7 @@ export async function openHeader(start: Buffer, identities: readonly string[]): 
     }
     throw headerDamaged(asError(error).message, error);
   }
-  return payloadKey(fileKey, start.subarray(end, end + PAYLOAD_NONCE_LENGTH), end + PAYLOAD_NONCE_LENGTH);
+  return deriveKeys(fileKey, start.subarray(end, end + PAYLOAD_NONCE_LENGTH), end + PAYLOAD_NONCE_LENGTH);
 }
 
 export function isAge(start: Buffer): boolean {
@@ -116,15 +129,19 @@ export function isAge(start: Buffer): boolean {
 }
 
 /** The header ends after the line that starts with `---` and carries the MAC. */
-function headerEnd(start: Buffer): number | undefined {
+export function headerEnd(start: Buffer): number | undefined {
   const footer = start.indexOf('\n--- ');
   const end = footer === -1 ? -1 : start.indexOf('\n', footer + 1);
   return end === -1 ? undefined : end + 1;
 }
 
-/** age.md, "Payload": HKDF-SHA-256 of the file key, salted with the nonce. */
-function payloadKey(fileKey: Uint8Array, nonce: Buffer, headerLength: number): AgeKey {
-  return { payloadKey: Buffer.from(hkdfSync('sha256', fileKey, nonce, 'payload', 32)), headerLength };
+/** age.md, "Payload" and "Header MAC": both keys are an HKDF-SHA-256 of the file key. */
+function deriveKeys(fileKey: Uint8Array, nonce: Buffer, headerLength: number): AgeKey {
+  return {
+    payloadKey: Buffer.from(hkdfSync('sha256', fileKey, nonce, 'payload', 32)),
+    macKey: Buffer.from(hkdfSync('sha256', fileKey, '', 'header', 32)),
+    headerLength,
+  };
 }
 
 function headerDamaged(reason: string, cause?: unknown): WardenError {

@@ -5,7 +5,7 @@ import { readTrustedCatalog } from '../../catalog/load.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges, unlistedChanges, withChangesStores } from '../../changes/cluster-changes.ts';
-import { obsoleteSegments } from '../../changes/retention.ts';
+import { obsoleteDamagedSegments, obsoleteSegments } from '../../changes/retention.ts';
 import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -126,7 +126,8 @@ async function pruneChanges(
   if (isDataUnclear(catalog)) return [];
   const names = stores.map(({ name }) => name);
   const { signal, logger, progress } = context;
-  const found = obsoleteSegments(catalog, names, changes, now.getTime());
+  const nowMs = now.getTime();
+  const found = [...obsoleteSegments(catalog, names, changes, nowMs), ...obsoleteDamagedSegments(catalog, names, changes, nowMs)];
   const gone = await findLineagesWithoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
   const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
   if (obsolete.length === 0) return [];

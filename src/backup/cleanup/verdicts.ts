@@ -44,6 +44,7 @@ function waitsOn(catalog: Catalog, store: string, policy: RetentionConfig, nowMs
     const isReachable = catalog.unreachable.every((each) => each.store !== other);
     for (const { id, unasked } of pendingCopiesFor(catalog, other, policy).filter(isHere))
       add(id, other, `which would keep it and ${isReachable && !unasked.includes(other) ? 'lacks it' : 'was not listed'}`);
+    if (changes?.baseStores?.includes(other) === true) continue;
     if (describePolicy(policyOn(policy, store)) === describePolicy(policyOn(policy, other))) continue;
     const copy = command('etcd-warden', 'copy', '--missing', '--to', other);
     for (const { id } of unintendedCopiesFor(catalog, other, policy).filter(isHere))

@@ -26,12 +26,13 @@ export async function copyFiles(
   if (files === undefined || files.stores?.includes(to.name) === false) return 0;
   const key = filesKey(cluster, id);
   const sources = stores.filter(({ name }) => name !== to.name && copies.some((copy) => copy.store === name && copy.files === 'present'));
+  const isKnownUnusable = copies.some((copy) => copy.store === to.name && copy.files === 'missing');
   let lastError: Error | undefined;
   for (const from of sources) {
     try {
       const body = await readStoredFiles(manifest, files, from, signal);
       const present = await to.head(key, { signal });
-      if (present?.size === body.length) return 0;
+      if (present?.size === body.length && !isKnownUnusable) return 0;
       if (present !== undefined) await to.delete(key, { signal });
       await to.put(key, body, { signal });
       return body.length;

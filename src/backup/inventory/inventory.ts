@@ -8,6 +8,7 @@ import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import { type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
+import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
 import { promisedWindow } from '../../changes/store-bases.ts';
 import { runGaps } from '../../config/formats/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
@@ -94,7 +95,7 @@ export interface StoreInventory {
   /** The number of backups whose data is present, and their stored size. */
   readonly backups?: number;
   readonly bytes?: number;
-  /** Number of backups that the store should hold but does not. */
+  /** Number of backups and change log segments that the store should hold but does not. */
   readonly missing: number;
   /** The time of the oldest verified backup. */
   readonly oldestMs?: number | undefined;
@@ -208,7 +209,10 @@ export function inventoryOf(
         backups: held.length,
         bytes: held.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0),
         newestVerifiedMs: own.findLast((backup) => isVerified(backup, store))?.timeMs,
-        missing: error === undefined ? pendingCopiesFor(catalog, store, policy).length : 0,
+        missing:
+          error === undefined
+            ? pendingCopiesFor(catalog, store, policy).length + pendingSegmentsFor(catalog, changes, store, now.getTime()).length
+            : 0,
         oldestMs: held.find((backup) => backup.undated !== true && isVerified(backup, store))?.asOfMs,
         ...(policy.stores && {
           rules: describePolicy(policyOn(policy, store)),

@@ -1,6 +1,7 @@
 /** A command that waited while another process took a backup can often reuse that backup. */
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { targetStoresOf } from '../../store/stores.ts';
 import { type LineageAssignment, observedClusterOf } from './generation.ts';
 
 /**
@@ -22,7 +23,7 @@ export function canReuseBackup(
   return (
     state === 'complete' &&
     suspect === undefined &&
-    backup.stores.every(isComplete) &&
+    targetStoresOf({ backup }).every(isComplete) &&
     // An unreachable member may have had the newest revision.
     initialView.members.every(({ reachable }) => reachable) &&
     BigInt(manifest.revision) >= observedClusterOf(initialView).revision &&

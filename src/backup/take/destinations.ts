@@ -47,6 +47,7 @@ export class Destinations {
    */
   dropUnreachable(catalog: Catalog): void {
     for (const { store, error } of catalog.unreachable) {
+      if (!this.#all.some(({ name }) => name === store)) continue;
       if (error instanceof WardenError && error.code === 'store-slow') this.#late.set(store, error);
       else this.#drop(store, error);
     }

@@ -151,17 +151,27 @@ describe('completing a copy', () => {
     expect((await readCatalog([a, b], 'prod', context())).backups).toEqual([]);
   });
 
+  test('replaces a truncated manifest', async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    const key = keyOfManifest(seedBackup([a, b], { stored }));
+    const { body } = a.objects.get(key)!;
+    b.objects.set(key, { body: body.subarray(0, 100), modified: b.now });
+    const { backups } = await readCatalog([a, b], 'prod', context());
+    await copyBackup(backups[0]!, [a, b], b, context());
+    expect(b.objects.get(key)!.body).toEqual(body);
+  });
+
   test('refuses to replace a different manifest under the same key', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const manifest = seedBackup([a], { stores: ['a', 'b'], stored });
-    b.objects.set(keyOfManifest(manifest), { body: Buffer.from('{'), modified: b.now });
+    b.objects.set(keyOfManifest(manifest), { body: Buffer.from('{}'), modified: b.now });
     const { backups } = await readCatalog([a, b], 'prod', context());
     await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toMatchObject({
       code: 'verification-failed',
       message: expect.stringContaining(keyOfManifest(manifest)),
     });
     expect((await tryCopy(backups[0]!, [a, b], b, context())).error?.hint).toContain('remove it manually');
-    expect(b.objects.get(keyOfManifest(manifest))!.body.toString()).toBe('{');
+    expect(b.objects.get(keyOfManifest(manifest))!.body.toString()).toBe('{}');
   });
 });
 

@@ -27,6 +27,7 @@ import type { Store } from '../../store/types.ts';
 import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/spool-directory.ts';
+import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';
 
 export interface CopyLine {
@@ -43,11 +44,14 @@ const MAX_ROUND_MS = 15 * 60_000;
 /** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
 const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
 
-/** Copies the backups that each store lacks, newest first, to all stores concurrently. */
+const LOCKED_COPY_HINT =
+  'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires';
+
+/** Copies the backups and change log segments that each store lacks, newest first, to all stores concurrently. */
 export async function copyMissing(cluster: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   const { name, retention } = cluster;
   return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
-    const { catalog } = await readChangesAndBases(stores, await loadCatalog(stores, name, context), context);
+    const { catalog, changes } = await readChangesAndBases(stores, await loadCatalog(stores, name, context), context);
     const endMs = performance.now() + MAX_ROUND_MS;
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
       const lines: CopyLine[] = [];
@@ -57,10 +61,16 @@ export async function copyMissing(cluster: ClusterConfig, context: JobContext): 
         lines.push(line);
         if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
       }
-      return lines;
+      const segments = await copySegments({ catalog, changes, sources: stores, to, endMs }, context);
+      return segments === undefined ? lines : [...lines, asCopyLine(segments)];
     };
     return (await Promise.all(stores.map(copyTo))).flat();
   });
+}
+
+/** Shows the segments of a store next to its backups. */
+export function asCopyLine(line: SegmentCopyLine): CopyLine {
+  return { id: 'change log', from: '', ...line };
 }
 
 /** @throws WardenError when no store could deliver an intact copy, or the upload to `to` failed */
@@ -156,7 +166,7 @@ async function discardDamaged(manifest: Manifest, from: Store, to: Store, { sign
   const [kept] = await removeDamaged(to, key, { cluster, id, signal, intactStore: from });
   if (kept !== undefined)
     throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${kept.reason}`, {
-      hint: 'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires',
+      hint: LOCKED_COPY_HINT,
     });
 }
 
@@ -256,9 +266,29 @@ async function putManifest(manifest: Manifest, body: Buffer, to: Store, signal: 
     if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
     const present = await to.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
     if (present.equals(body)) return;
+    // A truncated manifest says nothing, so nothing is lost with it. Of two complete ones, either may be right.
+    if (!isJson(present)) return replaceManifest(key, body, to, signal);
     throw new WardenError('verification-failed', `${to.name} has a different manifest under ${key}`, {
       hint: 'etcd-warden never overwrites objects: inspect that object, remove it manually, and rerun the copy',
       cause: error,
     });
+  }
+}
+
+async function replaceManifest(key: string, body: Buffer, to: Store, signal: AbortSignal): Promise<void> {
+  const result = await to.delete(key, { signal });
+  if (result.outcome === 'kept')
+    throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${result.reason}`, {
+      hint: LOCKED_COPY_HINT,
+    });
+  await to.put(key, body, { signal });
+}
+
+function isJson(body: Buffer): boolean {
+  try {
+    JSON.parse(body.toString());
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -33,8 +33,8 @@ export function pendingCopiesFor(catalog: Catalog, store: string, policy: Retent
   return missing.filter((backup) => wanted.has(backup.id) || isBaseFor(backup, store));
 }
 
-function isBaseFor({ baseFor }: Backup, store: string): boolean {
-  return baseFor?.includes(store) === true;
+function isBaseFor({ baseFor = [], nextBaseFor = [] }: Backup, store: string): boolean {
+  return baseFor.includes(store) || nextBaseFor.includes(store);
 }
 
 /** Returns the missing backups that the store would keep, but that were taken without it, such as before it was added. */

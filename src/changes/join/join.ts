@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { decodeStream, hashStored } from '../../archive/decode.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import type { Trust } from '../../catalog/types.ts';
@@ -52,7 +53,8 @@ export interface JoinResult {
  */
 export async function joinSegments(store: Store, cluster: string, options: JoinOptions): Promise<JoinResult> {
   const { signal, recipients, logger, now } = options;
-  const segments = await listSegments(store, cluster, { signal });
+  const listed = await listSegments(store, cluster, { signal });
+  const segments = listed.filter(({ damaged }) => damaged !== true);
   const { groups, covered } = planJoins(segments, recipients.length > 0, now.getTime());
   let [written, removed, unreadable] = [0, 0, 0];
   for (const group of groups) {
@@ -153,7 +155,7 @@ async function writeJoined(
   await makeOwnedDirectory(directory);
   const spoolPath = join(directory, `${store.name}-${process.pid}.tmp`);
   const maxPlainBytes = group.reduce((sum, { bytes }) => sum + bytes, 0) * 20;
-  const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes, recipients, signal });
+  const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes, recipients, signal, selfChecking: true });
   try {
     const signer = parts?.size === group.length ? options.signer : undefined;
     await writeEntries(
@@ -162,8 +164,9 @@ async function writeJoined(
       { cluster, lineage, first, last, tool: toolName },
       signer,
     );
-    const { storedSha256 } = await archiveWriter.finish();
-    await store.upload(key, archiveWriter.spool, { signal, alwaysReadable: true });
+    const file = await finishSelfChecking(archiveWriter);
+    const { sha256: storedSha256 } = await file.finished;
+    await store.upload(key, file, { signal, alwaysReadable: true });
     const read = await hashStored(store, key, { signal });
     if (read.storedSha256 !== storedSha256)
       throw new WardenError(

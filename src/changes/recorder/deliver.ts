@@ -44,7 +44,7 @@ export function openUploads(
     directory: changesDirectory(config, cluster),
     stores,
     recipients: encryption.recipients,
-    signer: loadSignerIfReadable(cluster, logger),
+    loadSigner: () => loadSignerIfReadable(cluster, logger),
     logger,
     signal,
     // Without an identity, this host cannot read its own segments to join them.

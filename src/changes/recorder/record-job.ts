@@ -37,7 +37,7 @@ import { readStoredChanges } from '../segments/stored-segments.ts';
 import type { Uploads } from './uploads.ts';
 import { AuthMonitor } from './auth-monitor.ts';
 
-/** After this time, the daemon restarts the job with the current secrets. */
+/** After this time, the daemon restarts the job, which frees what its clients have accumulated. */
 const MAX_RUN_MS = 6 * 60 * 60_000;
 const REPORT_MS = 2_000;
 /** Report interval while nothing changes. The daemon treats the report as a heartbeat. */

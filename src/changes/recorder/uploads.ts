@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
@@ -22,8 +23,8 @@ export interface UploadOptions {
   readonly directory: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
-  /** Undefined: segments are not signed. */
-  readonly signer?: Signer | undefined;
+  /** Called for each segment, so that a rotated key takes effect. Without a signer, the segment is not signed. */
+  readonly loadSigner?: () => Signer | undefined;
   readonly logger: Logger;
   readonly signal: AbortSignal;
   /** Keep each local segment for some hours, so that the segments can be joined later (src/changes/join/plaintext-copies.ts). */
@@ -147,7 +148,7 @@ export class Uploads {
   }
 
   async #encode(path: string, lineage: string | undefined): Promise<Buffer | undefined> {
-    const { cluster, directory, recipients, signal, keepPlain, signer } = this.#options;
+    const { cluster, directory, recipients, signal, keepPlain, loadSigner } = this.#options;
     const bytes = await readFile(path);
     const intact = readPrefix(bytes);
     if (intact === undefined) {
@@ -160,14 +161,14 @@ export class Uploads {
     const key = segmentKey(cluster, { lineage: header.lineage, first: BigInt(header.first), last, encrypted }, randomBytes);
     const name = key.replaceAll('/', '+');
     const spoolPath = join(directory, `${name}.tmp`);
-    const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes: length + 1024, recipients, signal });
+    const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes: length + 1024, recipients, signal, selfChecking: true });
     let storedBytes: number;
     try {
-      const writer = new SegmentWriter(archiveWriter, signer);
+      const writer = new SegmentWriter(archiveWriter, loadSigner?.());
       await writer.write(encodeHeader(header));
       await writer.write(bytes.subarray(4 + bytes.readUInt32LE(0), length));
       await writer.end(last, records);
-      ({ storedBytes } = await archiveWriter.finish());
+      storedBytes = (await finishSelfChecking(archiveWriter)).available;
       await rename(spoolPath, join(directory, name));
     } catch (error) {
       await archiveWriter.abort(asError(error));

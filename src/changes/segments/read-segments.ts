@@ -34,6 +34,15 @@ export function readSegmentBlocks(segments: readonly StoredSegment[], options: R
   return readCopies(segments, options, (blocks, name) => completeEntries(releaseAfterUse(blocks), name));
 }
 
+/** Like {@link readSegmentBlocks}, for one copy and without its signature. @throws the errors of the store and of decoding */
+export function readCopyBlocks(
+  store: Store,
+  { key }: Pick<StoredSegment, 'key'>,
+  options: Pick<ReadSegmentOptions, 'identities' | 'signal'>,
+): AsyncGenerator<Buffer> {
+  return completeEntries(releaseAfterUse(decodeStream(store, key, options)), key);
+}
+
 async function* readCopies<Part>(
   segments: readonly StoredSegment[],
   options: ReadSegmentOptions,

@@ -22,6 +22,8 @@ export interface Segment {
   readonly bytes: number;
   /** When the segment was stored, by the store's clock. This is shortly after its last change. */
   readonly storedMs: number;
+  /** The store has a damage mark for the segment. */
+  readonly damaged?: true;
 }
 
 /** Both ends are inclusive. */
@@ -31,6 +33,12 @@ export interface RevisionRange {
 }
 
 const DIGITS = 19;
+const DAMAGE_MARK_SUFFIX = '.damaged';
+
+/** A verification stores this object next to a damaged segment, so that every listing shows the damage. */
+export function damageMarkKey({ key }: Pick<Segment, 'key'>): string {
+  return `${key}${DAMAGE_MARK_SUFFIX}`;
+}
 
 export function changesPrefix(cluster: string, lineage?: string): string {
   return `${cluster}/changes/${lineage === undefined ? '' : `${lineage}/`}`;
@@ -56,18 +64,26 @@ export function parseSegmentKey(
   return { key, lineage, first: BigInt(first), last: BigInt(last), encrypted: age !== undefined, bytes, storedMs };
 }
 
-/** Lists segments in the order of their first revisions. */
+/** Lists segments in the order of their first revisions. A damage mark counts as a damaged segment, even if the segment is gone. */
 export async function listSegments(
   store: Store,
   cluster: string,
   options: { readonly signal: AbortSignal; readonly lineage?: string },
 ): Promise<Segment[]> {
-  const segments: Segment[] = [];
+  const segments = new Map<string, Segment>();
   for await (const { key, size, modified } of store.list(changesPrefix(cluster, options.lineage), { signal: options.signal })) {
-    const segment = parseSegmentKey(key, { bytes: size, storedMs: modified.getTime() });
-    if (segment !== undefined) segments.push(segment);
+    const isMark = key.endsWith(DAMAGE_MARK_SUFFIX);
+    const name = isMark ? key.slice(0, -DAMAGE_MARK_SUFFIX.length) : key;
+    // A mark sorts after its segment.
+    const segment = segments.get(name) ?? parseSegmentKey(name, { bytes: size, storedMs: modified.getTime() });
+    if (segment !== undefined) segments.set(name, isMark ? { ...segment, damaged: true } : segment);
   }
-  return segments;
+  return [...segments.values()];
+}
+
+/** @param ranges the result of {@link coverage} */
+export function isCovered({ first, last }: RevisionRange, ranges: readonly RevisionRange[]): boolean {
+  return ranges.some((range) => range.first <= first && last <= range.last);
 }
 
 /** Returns the contiguous ranges of revisions that the segments of one lineage cover, oldest first. */

@@ -2,6 +2,7 @@
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { RecoveryGap, RecoveryWindow, TimedRevision } from '../../changes/recovery-window.ts';
+import { lostSegmentNotes } from '../../changes/segments/stored-segments.ts';
 import { lackingChanges } from '../../changes/store-bases.ts';
 import type { Text } from './text.ts';
 
@@ -22,14 +23,12 @@ export function windowText(window: RecoveryWindow | undefined): Text {
   );
 }
 
-/** Names unreachable stores, which can explain gaps, and stores that cannot restore the window alone. */
+/** Names unreachable stores and damaged segments, which can explain gaps, and stores that cannot restore the window alone. */
 export function changeLogNotes(catalog: Catalog, changes: ClusterChanges | undefined, nowMs: number): string[] {
   if (changes === undefined) return [];
   return [
     ...changes.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`),
-    ...(changes.withoutBackups ?? []).map(
-      (store) => `store ${store} is not in backup.stores, so its change log needs the backups of another store`,
-    ),
+    ...lostSegmentNotes(changes),
     ...lackingChanges(catalog, changes, nowMs).map(
       ({ store, first, last }) => `only other stores than ${store} have the change log for revisions ${first} to ${last}`,
     ),

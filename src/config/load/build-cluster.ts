@@ -33,8 +33,10 @@ export function buildCluster(
   // `config print` shows the addresses with their scheme.
   section.entries.set('endpoints', { ...section.entry('endpoints'), value: endpoints });
   const isBackedUp = get('backup.enabled') !== false;
-  const stores = storesOf('backup.stores', isBackedUp ? context.stores : [], section);
-  for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, stores, section);
+  const targets = storesOf('backup.stores', isBackedUp ? context.stores : [], section);
+  for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, targets, section);
+  const baseStores = baseStoresOf(targets, section);
+  const stores: readonly string[] = [...targets, ...baseStores];
   for (const path of ['backup.timeZone', 'retention.timeZone']) warnAboutTimeZone(path, section);
   section.setDefault('retention.timeZone', get('backup.timeZone'));
   const isAgeKnown = checkAge(section);
@@ -64,6 +66,10 @@ export function buildCluster(
     member: memberChoice(section, endpoints, secure),
     backup: {
       ...scheduled(values.backup),
+      /** All stores that hold backups of the cluster. New backups go to those that are not in `baseStores`. */
+      stores,
+      /** The stores that get only the base backups of their change log. */
+      ...(baseStores.length > 0 && { baseStores }),
       /**
        * False if neither a schedule nor `maxAge` is set. Without a daemon, the limit is then derived from the intervals
        * between backups.
@@ -79,6 +85,14 @@ export function buildCluster(
     restore: { ...values.restore, dataDir: values.restore.dataDir ?? values.dataDir },
     signing: buildSigning(section, values.signing),
   };
+}
+
+/** A change log restores nothing without a backup, so a store that is only in `changes.stores` holds base backups too. */
+function baseStoresOf(targets: readonly string[], section: Section): readonly string[] {
+  // `--from` and `--to` name all stores that the command may use.
+  const isFromFile = section.entry('backup.stores').origin.kind === 'file';
+  if (!isFromFile || section.get('changes.keep') === undefined) return [];
+  return section.get<readonly string[]>('changes.stores').filter((store) => !targets.includes(store));
 }
 
 function storesOf(path: string, fallback: readonly string[], section: Section): readonly string[] {

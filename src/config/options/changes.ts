@@ -34,7 +34,7 @@ export const CHANGES_OPTIONS = [
     format: 'names',
     filled: true,
     computed: '`backup.stores`',
-    doc: 'Stores for the change log.',
+    doc: 'Stores for the change log. A store that is not in `backup.stores` also gets the base backups that its change log needs.',
     example: '[offsite]',
   },
   {

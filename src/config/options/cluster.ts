@@ -353,7 +353,7 @@ export const CLUSTER_OPTIONS = [
     path: 'verify.schedule',
     format: 'cron',
     default: '30 3 * * *',
-    doc: 'Schedule on which the daemon verifies stored backups: the newest in each store, and some older ones.',
+    doc: 'Schedule on which the daemon verifies stored backups: the newest in each store, some older ones, and the change log with its base backups.',
     flag: 'verify-schedule',
   },
   {

@@ -72,7 +72,7 @@ Provide a secret \`X\` in one of these ways:
 * \`X: TEXT\` in the configuration file, if other users cannot read it (\`chmod 600\`)
 * a systemd credential with the name listed below, which needs no configuration. \`main.etcd-password\` applies only to the cluster \`main\`
 
-etcd-warden re-reads a secret for each use, so you can rotate it at any time. Leading and trailing line breaks are ignored. So are leading and trailing spaces, except in passwords.
+etcd-warden re-reads a secret for each use, also in running jobs, so you can rotate its file at any time. Environment variables and systemd credentials change only with a restart. Stored objects still need the age identity or the SSE-C key with which they were written. Leading and trailing line breaks are ignored. So are leading and trailing spaces, except in passwords.
 
 | secret | credential |
 |---|---|

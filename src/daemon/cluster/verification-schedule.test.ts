@@ -113,6 +113,23 @@ describe('verification', () => {
     expect(requests()).toHaveLength(2);
   });
 
+  test.each([
+    [{ outcome: 'ok' }, 0],
+    [{ outcome: 'failed', code: 'changes-damaged' }, 1],
+    [{ outcome: 'inconclusive', code: 'not-signed' }, 1],
+    [{ outcome: 'ok', code: 'key-missing' }, 1],
+  ])('reads the change log after the backups, and exports %o as %i', async (result, failed) => {
+    const { it, jobs, metrics } = verification({ ...config, changes: { ...config.changes, keepMs: HOUR } });
+    it.tick(SLOT, inventory({ due: [DUE[0]!] }));
+    await settle();
+    jobs.started[0]!.resolve(verifyResult('newest', 'local'));
+    await settle();
+    expect(jobs.started[1]!.job).toMatchObject({ kind: 'verify-changes', request: { verified: [{ id: 'newest' }] } });
+    jobs.started[1]!.resolve([{ store: 'local', bases: [], ...result }]);
+    await settle();
+    expect(await metrics.text()).toContain(`etcd_warden_changes_verify_failed{cluster="prod"} ${failed}`);
+  });
+
   test('stops when the daemon stops', async () => {
     const { it, jobs, asked: requests, stop } = verification();
     it.tick(SLOT, inventory());

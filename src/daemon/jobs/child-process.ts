@@ -238,6 +238,7 @@ const JOB_NAMES: Partial<Record<JobKind, string>> = {
   others: 'cluster discovery',
   record: 'change log recorder',
   deliver: 'change log upload',
+  'verify-changes': 'change log verification',
   join: 'change log join',
   probe: 'disk probe',
   succession: 'succession record',

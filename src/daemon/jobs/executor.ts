@@ -44,6 +44,7 @@ const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>
   succession: 'normal',
   index: 'low',
   verify: 'low',
+  'verify-changes': 'low',
   join: 'low',
 };
 

@@ -11,6 +11,8 @@ import type { MaintainRequest } from '../../maintenance/maintain.ts';
 import type { DrillRequest } from '../../restore/drill/drill.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import type { ChangeLogLine } from '../../verify/change-log-result.ts';
+import type { ChangeLogRequest } from '../../verify/verify-change-log.ts';
 import type { VerifyLevel } from '../../verify/reread.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
 import type { Succession } from '../../format/succession.ts';
@@ -78,6 +80,12 @@ export const JOBS = {
     order: 0,
     exclusive: false,
     run: verify,
+  },
+  'verify-changes': {
+    lane: 'heavy',
+    order: 0,
+    exclusive: false,
+    run: verifyChanges,
   },
   drill: {
     lane: 'heavy',
@@ -276,5 +284,22 @@ function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine
       }
     }
     return lines;
+  });
+}
+
+function verifyChanges(
+  request: ClusterRequest & Pick<ChangeLogRequest, 'level' | 'verified'>,
+  context: JobContext,
+): Promise<ChangeLogLine[]> {
+  return withClusterStores(request, context, async (stores, cluster) => {
+    const [{ loadIdentities }, { loadCatalog, SLOW_STORE_TIMEOUT_MS }, { verifyChangeLog }] = await Promise.all([
+      import('../../archive/age/identity.ts'),
+      import('../../catalog/load.ts'),
+      import('../../verify/verify-change-log.ts'),
+    ]);
+    const identities = await loadIdentities(cluster);
+    // Any manifest may be that of a base backup, so none comes from the cache.
+    const catalog = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread: [''] });
+    return verifyChangeLog(stores, catalog, { ...request, identities, includesKnownDamage: false }, context);
   });
 }

@@ -13,7 +13,7 @@ import {
 } from '../../changes/point-in-time.ts';
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -103,7 +103,10 @@ async function resolveTimeZone(
   let chosen: ChosenRecoveryPoint;
   try {
     refuseFuture(local, options.now);
-    chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, options);
+    chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, {
+      ...options,
+      note: undefined,
+    });
   } catch (error) {
     options.signal.throwIfAborted();
     if (error instanceof WardenError) return { ...utc, notes: [] };
@@ -145,7 +148,9 @@ async function choose(
   const selectorCount = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
   if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
     return asBackup();
-  const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
+  const stored = await readStoredChanges(stores, catalog.cluster, signal);
+  const { segments, unreachable } = stored;
+  for (const note of lostSegmentNotes(stored)) options.note?.(note);
   if (segments.length === 0) return asBackup();
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
   const known = { catalog, segments };

@@ -73,7 +73,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Store {{ $labels.store }} is missing {{ $value }} backups of {{ $labels.cluster }}
+          summary: Store {{ $labels.store }} is missing {{ $value }} backups or change log segments of {{ $labels.cluster }}
           description: A store is missing recent backups. If the other stores are lost, only old backups remain.
           runbook: docs/alerts.md#etcdwardencopiesmissing
       - alert: EtcdWardenVerifyFailed
@@ -85,6 +85,15 @@ groups:
           summary: The newest backup of {{ $labels.cluster }} in store {{ $labels.store }} is damaged
           description: The newest backup in a store is damaged. The backup's content has changed since it was written, so it cannot be restored from this store.
           runbook: docs/alerts.md#etcdwardenverifyfailed
+      - alert: EtcdWardenChangesVerifyFailed
+        expr: max by (cluster) (etcd_warden_changes_verify_failed and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: The change log of {{ $labels.cluster }} did not pass its last verification
+          description: Segments or their base backups were damaged, or segments are unreadable, unsigned, or encrypted for a missing identity.
+          runbook: docs/alerts.md#etcdwardenchangesverifyfailed
       - alert: EtcdWardenVerifyOverdue
         expr: time() - max by (cluster, store) (etcd_warden_verify_last_success_timestamp_seconds{level="stored"} and on (cluster, instance) etcd_warden_leader == 1) > 172800
         for: 1h

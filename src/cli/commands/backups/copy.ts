@@ -1,4 +1,5 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
+import type { SegmentCopyLine } from '../../../backup/transfer/copy-segments.ts';
 import { findBackup } from '../../../catalog/find.ts';
 import { type Backup, type Catalog, isImported } from '../../../catalog/types.ts';
 import { usageError } from '../../../errors.ts';
@@ -13,7 +14,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
   examples: [
     ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
@@ -32,17 +33,29 @@ export const definition = defineCommand({
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
-      const [{ loadCatalog }, { tryCopy }, { isPresent, missingOn, pendingCopiesFor }, { readChangesAndBases }] = await Promise.all([
+      const [
+        { loadCatalog },
+        { asCopyLine, tryCopy },
+        { copySegments },
+        { isPresent, missingOn, pendingCopiesFor },
+        { readChangesAndBases },
+      ] = await Promise.all([
         import('../../../catalog/load.ts'),
         import('../../../backup/transfer/copy.ts'),
+        import('../../../backup/transfer/copy-segments.ts'),
         import('../../../backup/transfer/missing.ts'),
         import('../../../changes/cluster-changes.ts'),
       ]);
       const cluster = await resolveCluster(invocation, sources);
       const settings = clusterSettings(loaded, cluster);
       const stores = [...new Set([...sources, ...destinations])];
-      const { catalog } = await readChangesAndBases(stores, await loadCatalog(stores, cluster, context, { except: args }), context);
+      const { catalog, changes } = await readChangesAndBases(
+        stores,
+        await loadCatalog(stores, cluster, context, { except: args }),
+        context,
+      );
       const lines: CopyLine[] = [];
+      const segmentLines: SegmentCopyLine[] = [];
       for (const to of destinations) {
         const unreachable = catalog.unreachable.find(({ store }) => store === to.name);
         if (unreachable !== undefined) throw unreachable.error;
@@ -57,12 +70,15 @@ export const definition = defineCommand({
           const line: CopyLine = { id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 };
           lines.push(present ? line : await tryCopy(backup, sources, to, context, mayMakeRoom.has(backup.id) ? settings : undefined));
         }
+        const segments = id === undefined ? await copySegments({ catalog, changes, sources, to }, context) : undefined;
+        if (segments !== undefined) segmentLines.push(segments);
       }
-      const hints = [...new Set(lines.flatMap(({ error }) => error?.hint ?? []))];
+      const rows = [...lines, ...segmentLines.map(asCopyLine)];
+      const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
       return {
-        exitCode: commonExitCode(lines.map(({ error }) => error?.code)),
-        json: { cluster, results: lines },
-        text: lines.length === 0 ? 'nothing is missing' : [table(COLUMNS, lines), hints.map((hint) => hintLine(hint))],
+        exitCode: commonExitCode(rows.map(({ error }) => error?.code)),
+        json: { cluster, results: lines, ...(segmentLines.length > 0 && { changes: segmentLines }) },
+        text: rows.length === 0 ? 'nothing is missing' : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
       };
     });
   },

@@ -1,7 +1,7 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ImportLine } from '../../../backup/transfer/import.ts';
 import { errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
-import { clusterOf, withStores } from '../../../store/stores.ts';
+import { clusterOf, targetStoresOf, withStores } from '../../../store/stores.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { type Column, table } from '../../output/table.ts';
 import { count, type Text } from '../../output/text.ts';
@@ -12,7 +12,7 @@ import { NAMES_CLUSTER } from '../../flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
+    'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected. Without recipients, an encrypted file is stored encrypted for the identity that decrypts it.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
   exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
   examples: [
     ['etcd-warden import ./snapshot.db --cluster prod', 'to the stores of a configured cluster'],
@@ -37,10 +37,10 @@ export const definition = defineCommand({
     if (time !== undefined && files.length > 1) throw usageError('--time works only with a single file', 'import the files one by one');
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
-    const { name, encryption, backup } = cluster;
+    const { name, encryption } = cluster;
     const { label } = invocation.options;
     const request = { cluster: name, time, files, label, recipients: encryption.recipients, identities: await loadIdentities(cluster) };
-    return withStores(loaded.config, backup.stores, context.logger, async (stores) => {
+    return withStores(loaded.config, targetStoresOf(cluster), context.logger, async (stores) => {
       const lines: Line[] = [];
       for (const file of files) {
         try {
@@ -87,7 +87,7 @@ function undatedText(lines: readonly Line[]): Text {
 
 function reasonOf(line: Line): string {
   if (line.outcome === 'failed') return line.error.message;
-  if (line.outcome === 'present') return 'the same database is already stored';
+  if (line.outcome === 'present') return ['the same database is already stored', line.warning].filter(Boolean).join('; ');
   const failures = line.stores.flatMap(({ store, error }) => (error === undefined ? [] : [`${store}: ${error.message}`]));
   return [...(line.undated === true ? ['undated'] : []), ...(line.warning === undefined ? [] : [line.warning]), ...failures].join('; ');
 }

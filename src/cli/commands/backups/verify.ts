@@ -4,9 +4,11 @@ import { type Backup, type Catalog, isImported, type Anomaly } from '../../../ca
 import { ERRORS, errorDetails, WardenError, type ErrorDetails, usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
+import type { ChangeLogLine } from '../../../verify/change-log-result.ts';
 import type { VerifiedFile } from '../../../verify/verify-file.ts';
 import type { VerifyLine } from '../../../verify/verify.ts';
 import { choiceOption, firstGiven } from '../../options.ts';
+import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
@@ -27,14 +29,14 @@ type VerifyInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
+    'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nWithout an ID, the command also verifies the change log and its base backups. Damaged segments are marked, and no longer count for the recovery window.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: {
     1: 'not verified, not verified on every store, or not verified to the level that --level requires',
     12: 'the key for encrypted backups is wrong, or missing even though --level needs it; only the stored bytes were checked',
-    13: 'a backup is damaged',
+    13: 'a backup or the change log is damaged',
   },
   examples: [
-    ['etcd-warden verify --latest', 'the newest backup on every store'],
+    ['etcd-warden verify --latest', 'the newest backup and the change log, on every store'],
     ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without an encryption key'],
     ['etcd-warden verify ./snapshot.db', 'an etcdctl snapshot'],
   ],
@@ -61,7 +63,11 @@ async function verifyBackups(
   level: Level | undefined,
 ): Promise<CommandResult> {
   const { options, context } = invocation;
-  const [{ loadCatalog }, { verifyCopy }] = await Promise.all([import('../../../catalog/load.ts'), import('../../../verify/verify.ts')]);
+  const [{ loadCatalog }, { verifyCopy }, { verifyChangeLog }] = await Promise.all([
+    import('../../../catalog/load.ts'),
+    import('../../../verify/verify.ts'),
+    import('../../../verify/verify-change-log.ts'),
+  ]);
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
     const identities = await loadIdentities(settings);
@@ -81,6 +87,10 @@ async function verifyBackups(
     }
     if (lines.length === 0)
       throw new WardenError('nothing-found', `there is no backup of ${cluster} to verify`, { hint: 'see `etcd-warden list`' });
+    const isSingleBackup = reference !== undefined && reference !== 'latest';
+    const request = { level: level ?? 'proved', identities, verified: lines, includesKnownDamage: true };
+    const changes = isSingleBackup ? [] : await verifyChangeLog(stores, catalog, request, context);
+    const withBases = [...lines, ...changes.flatMap(({ bases }) => bases)];
     const unreachable = catalog.unreachable.map(({ store, error }) => ({ store, message: error.message }));
     const unsigned = catalog.oddities.filter(
       ({ kind, key, store }) => kind === 'not-signed' && lines.some((line) => line.store === store && line.id === idOfManifest(key)),
@@ -97,16 +107,17 @@ async function verifyBackups(
       ),
     ];
     return {
-      exitCode: exitCodeOf(lines, level) || Number(unreachable.length + unread.length > 0),
+      exitCode: exitCodeOf(withBases, changes, level) || Number(unreachable.length + unread.length > 0),
       json: {
         cluster,
         results: lines,
+        ...(changes.length === 0 ? {} : { changes }),
         ...(unreachable.length === 0 ? {} : { unreachable }),
         ...(unread.length === 0
           ? {}
           : { unread: unread.map(({ store, key, detail }) => ({ id: idOfManifest(key), store, message: detail })) }),
       },
-      text: [table(COLUMNS, lines), labelled('note', notes)],
+      text: [table(COLUMNS, withBases), changeLogText(changes), labelled('note', notes)],
     };
   });
 }
@@ -169,14 +180,26 @@ async function repairIndex(
 }
 
 /** If `--level` was given, a verification that did not reach this level is a failure. */
-function exitCodeOf(lines: readonly Line[], level: Level | undefined): number {
-  if (lines.some(({ outcome, files }) => outcome === 'failed' || files?.outcome === 'failed')) return 13;
-  const withoutKey = level !== undefined && level !== 'stored' && lines.some((line) => line.level === 'stored');
-  if (withoutKey || lines.some(({ code }) => code === 'key-missing')) return 12;
+function exitCodeOf(lines: readonly Line[], changes: readonly ChangeLogLine[], level: Level | undefined): number {
+  const all = [...lines, ...changes];
+  if (all.some(({ outcome }) => outcome === 'failed')) return 13;
+  if (lines.some(({ files }) => files?.outcome === 'failed')) return 13;
+  const withoutKey = level !== undefined && level !== 'stored' && all.some((line) => line.level === 'stored');
+  if (withoutKey || all.some(({ code }) => code === 'key-missing')) return 12;
   const error = lines.find(({ index }) => index?.error !== undefined)?.index?.error;
   if (error !== undefined) return ERRORS[error.code].exit;
   if (lines.some(({ files }) => files !== undefined && files.outcome !== 'ok')) return 1;
-  return lines.some((line) => line.outcome === 'inconclusive' || (level === 'proved' && line.level !== 'proved')) ? 1 : 0;
+  if (all.some(({ outcome }) => outcome === 'inconclusive')) return 1;
+  return level === 'proved' && lines.some((line) => line.level !== 'proved') ? 1 : 0;
+}
+
+const REPAIR_HINT =
+  '`etcd-warden copy --missing` replaces what another store has intact; otherwise run `etcd-warden backup`. `etcd-warden list` shows the remaining recovery window';
+
+function changeLogText(changes: readonly ChangeLogLine[]): Text {
+  if (changes.length === 0) return undefined;
+  const needsRepair = changes.some(({ outcome, code }) => outcome === 'failed' || code === 'object-missing');
+  return ['', 'change log:', table(CHANGE_LOG_COLUMNS, changes), needsRepair && hintLine(REPAIR_HINT)];
 }
 
 async function verifyPlainFile(
@@ -226,6 +249,15 @@ const COLUMNS: readonly Column<Line>[] = [
     wrap: true,
     value: ({ reason, files, index }) => [reason, files?.reason, index?.error?.message].filter(Boolean).join('; '),
   },
+];
+
+const CHANGE_LOG_COLUMNS: readonly Column<ChangeLogLine>[] = [
+  { title: 'STORE', value: 'store' },
+  { title: 'LEVEL', value: 'level' },
+  { title: 'RESULT', value: 'outcome' },
+  { title: 'SEGMENTS', type: 'number', value: 'segments' },
+  { title: 'SIZE', type: 'bytes', value: 'bytes' },
+  { title: 'REASON', wrap: true, value: 'reason' },
 ];
 
 const FILE_COLUMNS: readonly Column<VerifiedFile>[] = [
