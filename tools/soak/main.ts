@@ -3,22 +3,22 @@
  * every schedule slot must have a backup on every store that was healthy, and the change log must reproduce the
  * cluster's data. The seed determines the faults and their durations; how they overlap depends on the host.
  */
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { printLine, printTitle } from '../demo/output.ts';
 import { soakRecover } from './recover.ts';
 import { soakAdvice } from './advice.ts';
+import { saveDaemonLog } from './daemon-log.ts';
+import { soakDamage } from './damage/soak.ts';
 import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts';
 import { LANES, sleep, runLane } from './faults.ts';
 import { compareRevisions, collectHashes, untilRecorded } from './revision-hashes.ts';
 import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
 
 const USAGE =
-  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--recover [--minutes 60] [--seed N]';
+  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--damage|--recover [--minutes 60] [--seed N]';
 
 interface Options {
   readonly minutes: number;
@@ -26,6 +26,7 @@ interface Options {
   readonly everySeconds: number;
   readonly lanes: readonly string[];
   readonly advice: boolean;
+  readonly damage: boolean;
   readonly recover: boolean;
 }
 
@@ -33,7 +34,15 @@ function parseOptions(args: string[]): Options {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({
     args,
-    options: { minutes: text, seed: text, every: text, only: text, advice: { type: 'boolean' }, recover: { type: 'boolean' } },
+    options: {
+      minutes: text,
+      seed: text,
+      every: text,
+      only: text,
+      advice: { type: 'boolean' },
+      damage: { type: 'boolean' },
+      recover: { type: 'boolean' },
+    },
   });
   const options = {
     minutes: Number(values.minutes ?? 60),
@@ -41,6 +50,7 @@ function parseOptions(args: string[]): Options {
     everySeconds: Number(values.every ?? 30),
     lanes: values.only?.split(',') ?? Object.keys(LANES),
     advice: values.advice === true,
+    damage: values.damage === true,
     recover: values.recover === true,
   };
   const known = options.lanes.every((lane) => Object.hasOwn(LANES, lane));
@@ -102,22 +112,23 @@ function report({ daemon, findings }: Testbed, verdicts: readonly StoreVerdict[]
   printLine(`peak RSS of the daemon: ${/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1] ?? '?'} kB`);
   for (const finding of findings) printLine(`FOUND: ${finding}`);
   const passed = findings.length === 0 && verdicts.every(({ missing }) => missing.length === 0);
-  if (!passed) {
-    // The soak directory is deleted on exit, so save the log that explains the failure elsewhere.
-    const log = join(mkdtempSync(join(tmpdir(), 'etcd-warden-soak-')), 'daemon.log');
-    writeFileSync(log, daemon.output());
-    printLine(`daemon log: ${log}`);
-  }
+  if (!passed) saveDaemonLog(daemon);
   return passed;
+}
+
+async function soak(options: Options): Promise<boolean> {
+  if (options.recover) return soakRecover(options);
+  if (options.advice) return soakAdvice(options);
+  if (options.damage) return soakDamage(options);
+  return main(options);
 }
 
 try {
   const args = process.argv.slice(2);
   if (args.includes('--help')) printLine(USAGE);
   else {
-    const options = parseOptions(args);
-    const soak = options.recover ? soakRecover : options.advice ? soakAdvice : main;
-    if (!(await soak(options))) process.exitCode = 1;
+    const passed = await soak(parseOptions(args));
+    if (!passed) process.exitCode = 1;
   }
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);

@@ -33,6 +33,7 @@ export const CORE_FILES = [
   'cli/backup',
   'cli/maintenance',
   'daemon/daemon',
+  'daemon/damage-soak',
   'daemon/drill',
   'doctor/backups',
   'http/daemon',

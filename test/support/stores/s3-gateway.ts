@@ -36,6 +36,8 @@ export interface Gateway extends AsyncDisposable {
   createBucket(name: string, options?: { objectLock?: boolean }): Promise<void>;
   /** Returns the store configuration that the product uses to reach it. */
   storeConfig(bucket: string, prefix?: string, changes?: Partial<S3StoreConfig>): S3StoreConfig;
+  /** Restarts the server with another secret key. `client`, `secretKey` and `storeConfig` keep the one that no longer works. */
+  rotateSecretKey(secretKey: string): Promise<void>;
   output(): string;
   stop(): Promise<void>;
 }
@@ -68,18 +70,30 @@ async function start({ versioning = false, tls, virtualDomain, keepAlive = false
   if (keepAlive) flags.push('--keep-alive');
   if (readOnly !== undefined) flags.push('--readonly');
   if (tls !== undefined) flags.push(`--cert=${tls.serverCertFile}`, `--key=${tls.serverKeyFile}`);
-  const running = startProcess(program('versitygw'), [...flags, 'posix', ...(versioning ? [`--versioning-dir=${versions}`] : []), root], {
-    env: { PATH: process.env['PATH'], ROOT_ACCESS_KEY: ACCESS_KEY, ROOT_SECRET_KEY: SECRET_KEY },
-  });
+  const launch = (secretKey: string): Running =>
+    startProcess(program('versitygw'), [...flags, 'posix', ...(versioning ? [`--versioning-dir=${versions}`] : []), root], {
+      env: { PATH: process.env['PATH'], ROOT_ACCESS_KEY: ACCESS_KEY, ROOT_SECRET_KEY: secretKey },
+    });
   const endpoint = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
-  const client = new S3Client({
-    endpoint,
-    region: REGION,
-    forcePathStyle: true,
-    credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY },
-    maxAttempts: 1,
-    ...(tls === undefined ? {} : { requestHandler: { httpsAgent: new Agent({ ca: readFileSync(tls.caFile) }) } }),
-  });
+  const connect = (secretKey: string): S3Client =>
+    new S3Client({
+      endpoint,
+      region: REGION,
+      forcePathStyle: true,
+      credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: secretKey },
+      maxAttempts: 1,
+      ...(tls === undefined ? {} : { requestHandler: { httpsAgent: new Agent({ ca: readFileSync(tls.caFile) }) } }),
+    });
+  let running = launch(SECRET_KEY);
+  const client = connect(SECRET_KEY);
+
+  async function rotateSecretKey(secretKey: string): Promise<void> {
+    running.kill('SIGKILL');
+    await running.exited.catch(() => undefined);
+    running = launch(secretKey);
+    const probe = connect(secretKey);
+    await waitUntilListening(running, probe).finally(() => probe.destroy());
+  }
 
   async function stop(): Promise<void> {
     client.destroy();
@@ -107,6 +121,7 @@ async function start({ versioning = false, tls, virtualDomain, keepAlive = false
       await client.send(new CreateBucketCommand({ Bucket: bucket, ObjectLockEnabledForBucket: objectLock }));
     },
     storeConfig: (bucket, prefix = 'backups', changes = {}) => storeConfig(endpoint, { bucket, prefix, caFile: tls?.caFile, ...changes }),
+    rotateSecretKey,
     output: () => running.output(),
     stop,
     [Symbol.asyncDispose]: stop,
