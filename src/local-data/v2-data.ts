@@ -16,7 +16,7 @@ const IN_WAL = new RegExp(`${String.fromCharCode(0x12)}(?:.PUT|.POST)${String.fr
 const REJECTED_IN_SNAPSHOT = /"Path":"\/(?:1|2\/(?:users|roles))\/[^_]/;
 /** The methods of v2 requests, as field 2 after the ID. The only ones that etcd 3.6 accepts are PUTs below /0. */
 const REJECTED_REQUEST = new RegExp(
-  `^${String.fromCharCode(0x08)}.{1,10}?${String.fromCharCode(0x12)}.(?:POST|DELETE|QGET|SYNC|PUT(?!..\\/0\\/))`,
+  `^${String.fromCharCode(0x08)}.{1,10}?${String.fromCharCode(0x12)}.(POST|DELETE|QGET|SYNC|PUT(?!..\\/0\\/))`,
   's',
 );
 const REQUEST_HEAD_BYTES = 32;
@@ -31,8 +31,8 @@ export async function hasV2Data(paths: DataPaths, signal: AbortSignal): Promise<
   return false;
 }
 
-/** `keys` are in the newest raft snapshot, and `requests` are in the WAL after it. */
-export type V2Leftovers = 'keys' | 'requests' | 'none';
+/** `keys` are in the newest raft snapshot, and the others in the WAL after it. `/health` of etcd 3.4 makes v2 `reads`. */
+export type V2Leftovers = 'keys' | 'writes' | 'reads' | 'none';
 
 /**
  * Finds what would keep etcd 3.6 from starting on these files.
@@ -44,18 +44,20 @@ export async function findV2Leftovers(paths: DataPaths, signal: AbortSignal): Pr
   const snapshotIndex = indexInName(snapshot ?? '');
   const wal = await listFiles(walDirectoryOf(paths), '.wal');
   const first = wal.findLastIndex((path) => indexInName(path) <= snapshotIndex);
-  let hasRequest = false;
+  const methods = new Set<string>();
   for (const path of wal.slice(Math.max(0, first)))
     await withFile(path, (file) =>
       readLogFile(file, { before: undefined, isLast: true, signal }, ({ type, data }) => {
-        if (type === ENTRY && isRejectedEntry(data, snapshotIndex)) hasRequest = true;
+        const method = type === ENTRY ? rejectedMethodOf(data, snapshotIndex) : undefined;
+        if (method !== undefined) methods.add(method);
       }),
     );
-  return hasRequest ? 'requests' : 'none';
+  if (methods.size === 0) return 'none';
+  return methods.size === 1 && methods.has('QGET') ? 'reads' : 'writes';
 }
 
 /** A raftpb.Entry has its index in field 3, and the request in field 4. */
-function isRejectedEntry(entry: Buffer, snapshotIndex: bigint): boolean {
+function rejectedMethodOf(entry: Buffer, snapshotIndex: bigint): string | undefined {
   let index = 0n;
   let request = '';
   readFields({ bytes: entry, at: 0, what: 'a raft entry' }, (field, tag, cursor) => {
@@ -63,7 +65,7 @@ function isRejectedEntry(entry: Buffer, snapshotIndex: bigint): boolean {
     else if (field === 4) request = readBytes(cursor).toString('latin1', 0, REQUEST_HEAD_BYTES);
     else skipValue(cursor, tag);
   });
-  return index > snapshotIndex && REJECTED_REQUEST.test(request);
+  return index > snapshotIndex ? REJECTED_REQUEST.exec(request)?.[1] : undefined;
 }
 
 async function listFiles(directory: string, suffix: string): Promise<string[]> {

@@ -18,11 +18,14 @@ export type V2Files = ReadonlyMap<string, V2Leftovers | 'unread'>;
 export async function readV2Files({ members }: ClusterView, local: LocalMembers, signal: AbortSignal): Promise<V2Files> {
   const found = new Map<string, V2Leftovers | 'unread'>();
   for (const member of members) {
-    if ((releaseOf(member.status?.version ?? '')?.minor ?? 0) > LAST_WITH_V2) continue;
+    const minor = releaseOf(member.status?.version ?? '')?.minor ?? 0;
+    if (minor > LAST_WITH_V2) continue;
     const paths = local.members.find(({ name }) => name === member.name)?.instance.effective.readAt;
     const reading = paths && withDiskTimeout(paths.dataDir, () => findV2Leftovers(paths, signal), { signal, timeoutMs: READ_TIMEOUT_MS });
-    found.set(labelOf(member), (await reading?.catch(() => undefined)) ?? 'unread');
+    const leftovers = (await reading?.catch(() => undefined)) ?? 'unread';
     signal.throwIfAborted();
+    // Health checks add more reads until the member runs 3.5, and the plan checks again then.
+    found.set(labelOf(member), leftovers === 'reads' && minor < LAST_WITH_V2 ? 'none' : leftovers);
   }
   return found;
 }
@@ -40,7 +43,7 @@ const DELETE_KEYS: Step = {
 
 /** etcd 3.6 also exits at a v2 request in the WAL, even a deletion. It reads the WAL only from the last raft snapshot. */
 export const FORGET_REQUESTS: Step = {
-  title: 'once no v2 key is left: turn the v2 API off, and make the member write a raft snapshot, one member at a time',
+  title: 'with the v2 API off and no v2 key left, make each member write a raft snapshot, one at a time',
   where: "each member's host",
   commands: ['etcd-warden member restart --set enable-v2= --set snapshot-count=1', 'etcd-warden member restart --set snapshot-count='],
   notes: ['if you had set snapshot-count, give the second command that value'],
@@ -48,13 +51,15 @@ export const FORGET_REQUESTS: Step = {
 };
 
 export function evaluateV2Files(files: V2Files): Finding[] {
-  const [withKeys, withRequests] = [namesWith(files, 'keys'), namesWith(files, 'requests')];
+  const [keys, writes, reads] = [namesWith(files, 'keys'), namesWith(files, 'writes'), namesWith(files, 'reads')];
   const parts = [
-    ...(withKeys.length === 0 ? [] : [`the raft snapshot of ${withKeys.join(', ')} has v2 keys`]),
-    ...(withRequests.length === 0 ? [] : [`the WAL of ${withRequests.join(', ')} has v2 requests`]),
+    ...(keys.length === 0 ? [] : [`the raft snapshot of ${keys.join(', ')} has v2 keys from an earlier --enable-v2`]),
+    ...(writes.length === 0 ? [] : [`the WAL of ${writes.join(', ')} has v2 writes from an earlier --enable-v2`]),
+    ...(reads.length === 0 ? [] : [`the WAL of ${reads.join(', ')} has v2 reads, such as the health checks of etcd 3.4`]),
   ];
   if (parts.length === 0) return [];
-  return [
-    { code: 'v2-data-left', measured: `${parts.join(', and ')}, from an earlier --enable-v2`, steps: [DELETE_KEYS, FORGET_REQUESTS] },
-  ];
+  const finding = { code: 'v2-data-left', measured: parts.join('; ') } as const;
+  const mayHaveKeys = keys.length + writes.length > 0;
+  if (mayHaveKeys) return [{ ...finding, steps: [DELETE_KEYS, FORGET_REQUESTS] }];
+  return [{ ...finding, remedy: 'make each member write a raft snapshot', steps: [FORGET_REQUESTS] }];
 }

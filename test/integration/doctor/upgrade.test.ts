@@ -75,7 +75,8 @@ test('a member that an old restore left in the database is detected before it re
 
   await expectScheduledCheckUsesBackup(old);
   await old.stop();
-  const repaired = await start({ minor: '3.5', dataDir });
+  // A raft snapshot leaves the health checks of etcd 3.4 behind, which are v2 requests.
+  const repaired = await start({ minor: '3.5', dataDir, flags: ['--snapshot-count=1'] });
   const later = await runCheck(repaired, '3.6');
   expect(later.report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
   expect(later.report.measured).toMatch(
@@ -170,8 +171,12 @@ test('v2 data is reported after --enable-v2 is gone, for exactly as long as etcd
     return { found: report.findings.find(({ code }) => code === 'v2-data-left')?.measured, exit };
   }
 
+  // With the v2 API, and in etcd 3.4, a health check is such a read.
+  await fetch(`${member.direct}/v2/keys?quorum=true`);
+  expect(await checkAndTry()).toEqual({ found: expect.stringContaining('the WAL of m1 has v2 reads'), exit: 'v2-data' });
+  await restartWith('--enable-v2');
   await request('PUT');
-  expect(await checkAndTry()).toEqual({ found: expect.stringContaining('the WAL of m1 has v2 requests'), exit: 'v2-data' });
+  expect(await checkAndTry()).toEqual({ found: expect.stringContaining('the WAL of m1 has v2 writes'), exit: 'v2-data' });
   await restartWith('--snapshot-count=1');
   await restartWith('--enable-v2');
   await request('DELETE');

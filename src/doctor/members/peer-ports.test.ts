@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
+import { unknownLaunch } from '../../platform/instances/launch.ts';
+import { givenSettings } from '../../platform/settings.ts';
+import { type ClosedPeerPort, peerPortConditions } from './peer-ports.ts';
+
+const [OLD, NEW, ANY, DEFAULT] = ['http://10.0.0.1:2380', 'http://10.0.0.9:2380', 'http://0.0.0.0:2380', 'http://localhost:2380'];
+const member = { ...memberView(1n), peerUrls: [OLD] };
+const view = clusterViewOf([member, memberView(2n), memberView(3n)]);
+
+function local(listens: string, advertises: string, hasAddress: boolean): ClosedPeerPort {
+  const effective = { ...unknownLaunch(''), peerUrls: [advertises], settings: givenSettings([`--listen-peer-urls=${listens}`], []) };
+  const facts = { instance: { platform: 'systemd', effective }, isAdvertisedOpen: advertises !== OLD, hasAddress } as const;
+  return { member, state: hasAddress ? 'refused' : 'unknown', local: facts };
+}
+
+function adviceFor(port: ClosedPeerPort): string[] {
+  const conditions = peerPortConditions(view, [port], (_, ...args) => args.join(' '));
+  return conditions.map(({ finding: { code, steps = [] } }) => `${code}: ${steps[0]?.commands[0] ?? steps[0]?.title}`);
+}
+
+test.each<[string, ClosedPeerPort, string]>([
+  ['listens at a new URL', local(NEW, NEW, false), `peer-url-stale: member update 1 --peer-urls=${NEW}`],
+  ['listens elsewhere, but advertises the old URL', local(NEW, OLD, true), 'peer-url-stale: correct the URLs'],
+  ['has fallen back to the default URL', local(DEFAULT, DEFAULT, true), 'peer-url-stale: correct the URLs'],
+  ['has lost its address while it ran', local(OLD, OLD, false), 'peer-url-stale: correct the URLs'],
+  ['is rejected by the firewall of its own host', local(OLD, OLD, true), 'peer-port-unreachable: open the peer port 2380'],
+  ['is on another host', { member, state: 'unknown' }, 'peer-port-unreachable: etcd-warden doctor'],
+])('a member that %s is reported', (_, port, expected) => {
+  expect(adviceFor(port)).toEqual([expect.stringContaining(expected)]);
+});
+
+test('a host behind NAT need not reach its own peer URL', () => {
+  expect(adviceFor(local(ANY, OLD, false))).toEqual([]);
+});
