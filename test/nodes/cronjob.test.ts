@@ -162,7 +162,17 @@ describe('CronJobs alone, for an etcd near its quota', () => {
     expect(before).not.toContain(after[0]);
   });
 
-  test('that backup is restored, and etcd serves its data', async () => {
+  test('maintenance.schedule adds a CronJob for the rounds between two backups', async () => {
+    await upgrade(`'--set=config.clusters.main.maintenance.schedule=5 0 29 2 *'`);
+    const log = await cluster.paste([
+      `${shop} create job round --from=cronjob/etcd-warden-maintenance >/dev/null`,
+      `${shop} wait --for=condition=Complete job/round --timeout=2m >/dev/null`,
+      `${shop} logs job/round`,
+    ]);
+    expect(log).toContain('cluster main: nothing to do');
+  });
+
+  test('the backup of the scheduled Job is restored, and etcd serves its data', async () => {
     const dataDir = '--data-dir=/var/lib/etcd-warden/restored';
     await startPod('restored', (warden) => ({
       initContainers: [{ ...warden, name: 'restore', args: ['restore', '--latest', dataDir] }],

@@ -13,7 +13,7 @@ import { startLeadership } from '../cluster/leader-election.ts';
 import { observeWithClient } from '../cluster/observer.ts';
 import { readQuotaFromMetrics } from '../cluster/quota-cache.ts';
 import { assessWithClient } from '../cluster/succession-monitor.ts';
-import { createDiskProbe, createJobExecutor } from '../jobs/executor.ts';
+import { createDiskProbe, createJobExecutor, type HangTrackers } from '../jobs/executor.ts';
 import { createHangTrackers } from '../jobs/hang-trackers.ts';
 import { type JobExecutor, JobQueue } from '../jobs/queue.ts';
 import type { JobRequest } from '../jobs/registry.ts';
@@ -21,6 +21,7 @@ import { Advisor } from '../status/advisor.ts';
 import { findingsOf } from '../status/cluster-findings.ts';
 import { conditionsOf } from '../status/notification-conditions.ts';
 import { readiness } from '../status/readiness.ts';
+import { failedStoresOf, withoutRetries } from './failed-stores.ts';
 import { JobResults } from './job-results.ts';
 import { notify, withFailedParts } from './notifications.ts';
 import { hasFailed, type Part, partsOf } from './parts.ts';
@@ -37,6 +38,11 @@ export interface ClusterReport {
   readonly backup: BackupResult | Error | undefined;
   /** The age at which the newest backup becomes too old. Undefined if the stores were not listed. */
   readonly maxAgeMs: number | undefined;
+}
+
+interface ClusterRun {
+  readonly cluster: ClusterConfig;
+  readonly jobs: JobResults;
 }
 
 interface FinishedCluster extends ClusterReport {
@@ -74,14 +80,7 @@ async function runJobs(
   signal.throwIfAborted();
 
   const runs = clusters.map((cluster) => ({ cluster, jobs: new JobResults() }));
-  const execute = createJobExecutor(() => config, logger, hanging);
-  const executeAndCollect: JobExecutor = async (job, hooks) => {
-    const running = execute(forSingleRun(job), hooks);
-    const run = runs.find(({ cluster }) => cluster.name === job.request.cluster);
-    await run?.jobs.collect(job.kind, running);
-    return running;
-  };
-  const queue = new JobQueue(executeAndCollect, services.clock, services.metrics);
+  const queue = new JobQueue(createCollectingExecutor(runs, hanging, context), services.clock, services.metrics);
   queue.setHeavyLimit(config.daemon.heavyJobs);
 
   const stop = (): void => {
@@ -90,7 +89,7 @@ async function runJobs(
   };
   signal.addEventListener('abort', stop);
   try {
-    const finished = await Promise.all(runs.map(({ cluster, jobs }) => runCluster(cluster, jobs, { ...services, queue }, context)));
+    const finished = await Promise.all(runs.map((run) => runCluster(run, { ...services, queue }, context)));
     return { finished, stuck: hanging.abandonedJobs.known };
   } finally {
     signal.removeEventListener('abort', stop);
@@ -99,9 +98,22 @@ async function runJobs(
   }
 }
 
+/** Executes jobs as the daemon does, and adds their results to the run of their cluster. */
+function createCollectingExecutor(runs: readonly ClusterRun[], hanging: HangTrackers, { config, logger }: JobContext): JobExecutor {
+  const failedStores = (): string[] => runs.flatMap(({ cluster, jobs }) => failedStoresOf(cluster, jobs.last('backup')));
+  const executeBackup = createJobExecutor(() => config, logger, hanging);
+  const executeOther = createJobExecutor(() => withoutRetries(config, failedStores()), logger, hanging);
+  return async (job, hooks) => {
+    const execute = job.kind === 'backup' ? executeBackup : executeOther;
+    const running = execute(forSingleRun(job), hooks);
+    const run = runs.find(({ cluster }) => cluster.name === job.request.cluster);
+    await run?.jobs.collect(job.kind, running);
+    return running;
+  };
+}
+
 async function runCluster(
-  cluster: ClusterConfig,
-  jobs: JobResults,
+  { cluster, jobs }: ClusterRun,
   services: Pick<ControllerPorts, 'clock' | 'metrics' | 'queue'>,
   { config, logger, signal }: JobContext,
 ): Promise<FinishedCluster> {

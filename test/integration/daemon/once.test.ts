@@ -122,6 +122,20 @@ describe('backups', () => {
     expect(notices()).toEqual([...firing, ...firing.map((notice) => notice.replace('firing', 'resolved'))]);
   });
 
+  test.each([
+    ['one of two stores', 3],
+    ['the only store', 1],
+  ])('if %s hangs, only the backup spends its retries on it', async (_, exitCode) => {
+    const hung = await startReceiver(() => undefined);
+    onTestFinished(() => hung.close());
+    const offsite = { type: 's3', bucket: 'backups', endpoint: hung.url, requestTimeout: '100ms', retries: 1 };
+    const stores = exitCode === 3 ? { offsite, disk: local('disk') } : { offsite };
+    const { code, stderr } = await start({ stores, args: ['--log-level=debug'] }).running.done;
+    expect(code, stderr).toBe(exitCode);
+    const retries = stderr.split('\n').filter((line) => line.includes('store request failed; retrying'));
+    expect(new Set(retries.map((line) => (JSON.parse(line) as { job: string }).job))).toEqual(new Set(['backup']));
+  });
+
   test('a cluster that is down is reported, its stored backup is still verified, and other clusters get their backup', async () => {
     await runOnce(0);
     const path = join(directory, 'disk/main', backupsOn('disk')[0]!);
