@@ -4,11 +4,14 @@
  */
 import type { BackupResult } from '../../backup/backup.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
-import { errorDetails } from '../../errors.ts';
+import { type ErrorCode, errorDetails } from '../../errors.ts';
+
+/** A backup fails with one of these if no store responds. */
+const OUTAGE_CODES: ReadonlySet<ErrorCode> = new Set(['store-unavailable', 'timeout']);
 
 export function failedStoresOf(cluster: ClusterConfig, backup: BackupResult | Error | undefined): readonly string[] {
   if (backup === undefined) return [];
-  if (backup instanceof Error) return errorDetails(backup).code === 'store-unavailable' ? cluster.backup.stores : [];
+  if (backup instanceof Error) return OUTAGE_CODES.has(errorDetails(backup).code) ? cluster.backup.stores : [];
   return backup.stores.filter(({ outcome }) => outcome === 'failed').map(({ store }) => store);
 }
 

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
+import { documentedFields, isUndocumented, pathsOf } from '../../support/json-docs.ts';
 import {
   clearMaintenanceRecord,
   type DefragWatch,
@@ -19,6 +20,7 @@ import { runWarden, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MAINTENANCE = { settle: '0s', freeShare: '40%', minFree: '4MiB', minGain: '256KiB', emergencyKeepRevisions: 5 };
+const JSON_FIELDS = documentedFields(readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8')).get('run')!;
 const S3_KEYS = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy', AWS_EC2_METADATA_DISABLED: 'true' };
 
 let cluster: Cluster;
@@ -77,6 +79,7 @@ async function runOnce(exitCode: number, setup: Setup = {}): Promise<Record<stri
   const { running, readMessage } = start(setup);
   const result = await running.done;
   expect(result.code, result.stderr + result.stdout).toBe(exitCode);
+  expect(pathsOf(result.json()).filter((path) => isUndocumented(path, JSON_FIELDS))).toEqual([]);
   const { clusters } = result.json<{ clusters: { parts: { part: string; outcome: string }[] }[] }>();
   return { ...Object.fromEntries(clusters[0]!.parts.map(({ part, outcome }) => [part, outcome])), message: readMessage() };
 }
