@@ -6,6 +6,7 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { clusterIdsIn } from '../catalog/history/successions.ts';
 import { supersededBy } from '../format/succession.ts';
+import { readChoiceLoss } from '../restore/loss/acceptance.ts';
 import { withStores } from '../store/stores.ts';
 import { assessSuccession, informSides } from '../succession/assess.ts';
 import { listSuccessions, publishSuccessions } from '../succession/in-stores.ts';
@@ -13,8 +14,9 @@ import type { SuccessionState } from '../succession/types.ts';
 import { successionVerdictOf, withWinner } from '../succession/verdict.ts';
 import { acceptSize } from '../succession/voters.ts';
 import { command } from '../util/quote.ts';
+import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
-import type { CLUSTER_ID, REASON } from './flags.ts';
+import type { CLUSTER_ID, PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { factResult } from './facts.ts';
 import { resolveCluster } from './selection.ts';
 import { credentialsOf } from '../etcd/client/credentials.ts';
@@ -46,7 +48,7 @@ export async function acceptVoters({ context }: Invocation, settings: ClusterCon
  * @returns undefined if there is nothing to choose
  */
 export async function chooseCluster(
-  invocation: Invocation<[typeof CLUSTER_ID, typeof REASON]>,
+  invocation: Invocation<[typeof CLUSTER_ID, typeof REASON, typeof PREVIEW_ACCEPTANCE]>,
   settings: ClusterConfig,
 ): Promise<CommandResult | undefined> {
   const { loaded, context } = invocation;
@@ -73,24 +75,25 @@ export async function chooseCluster(
       throw new WardenError('refused', `the recovery that created cluster ${winner} was undone`, {
         hint: `cluster ${instead} counts; to replace it again, run \`etcd-warden recover\``,
       });
-    const sides = state?.sides.filter(({ clusterId, quorum }) => quorum !== false && clusterIdsIn(records).has(clusterId)) ?? [];
-    const [failures, outcomes] = await Promise.all([
-      informSides(access, { records, sides, uninformed: sides.map(({ clusterId }) => clusterId) }, { keyPrefix, signal }),
-      publishSuccessions(stores, cluster, records, context),
-    ]);
-    if (failures.size === sides.length && outcomes.every(({ error }) => error !== undefined))
-      throw (
-        [...failures.values()][0] ??
-        outcomes[0]?.error ??
-        new WardenError('no-quorum', 'the choice cannot be recorded: there is no store, and no quorum')
-      );
+    const sides = state?.sides ?? [];
+    const loss = await readChoiceLoss({ winner, records: known, sides, access }, { stores, cluster, settings }, context);
     const superseded = [...clusterIdsIn(records)].filter((id) => supersededBy(records, id) === winner);
-    const result = factResult(
-      { cluster, lineage: null, clusterId: winner, accepted: true, superseded },
-      `cluster ${winner} is accepted, and supersedes ${superseded.join(', ')}; \`etcd-warden doctor\` shows the next steps`,
-      outcomes,
-    );
-    return { ...result, text: [result.text, Array.from(failures, ([id, { message }]) => `not recorded in cluster ${id}: ${message}`)] };
+    return acceptWith(invocation, { cluster, lineage: null, clusterId: winner, accepted: true, superseded, loss }, async (json) => {
+      const writable = sides.filter(({ clusterId, quorum }) => quorum !== false && clusterIdsIn(records).has(clusterId));
+      const [failures, outcomes] = await Promise.all([
+        informSides(access, { records, sides: writable, uninformed: writable.map(({ clusterId }) => clusterId) }, { keyPrefix, signal }),
+        publishSuccessions(stores, cluster, records, context),
+      ]);
+      if (failures.size === writable.length && outcomes.every(({ error }) => error !== undefined))
+        throw (
+          [...failures.values()][0] ??
+          outcomes[0]?.error ??
+          new WardenError('no-quorum', 'the choice cannot be recorded: there is no store, and no quorum')
+        );
+      const summary = `cluster ${winner} is accepted, and supersedes ${superseded.join(', ')}; \`etcd-warden doctor\` shows the next steps`;
+      const result = factResult(json, summary, outcomes);
+      return { ...result, text: [result.text, Array.from(failures, ([id, { message }]) => `not recorded in cluster ${id}: ${message}`)] };
+    });
   });
 }
 

@@ -46,3 +46,4 @@ export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this I
 export const ACCEPT_CLUSTER = ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'] as const;
 export const REASON = ['--reason <text>', 'the reason, which the stores record'] as const;
 export const CLUSTER_ID = ['--cluster-id <id>', 'after a recovery: the cluster to keep, even if it is superseded'] as const;
+export const PREVIEW_ACCEPTANCE = ['--dry-run', 'show which writes would be given up, without changing anything'] as const;

@@ -11,7 +11,7 @@ import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
-import { suspectSteps } from './advice/recover.ts';
+import { leftBehindSteps, suspectSteps } from './advice/recover.ts';
 import { diskSteps, spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
@@ -31,6 +31,7 @@ const acceptSteps: Adviser = (_, { warden }) => [
     title: 'if you restored or rebuilt this cluster: accept it',
     commands: [warden('accept-cluster')],
     answer: '"is accepted"',
+    notes: ['that gives up any write that only the earlier backups have. `etcd-warden doctor` shows them, and how to get them back'],
     decision: true,
   },
   { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
@@ -56,6 +57,7 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'verification-failed': backupSteps,
   'newest-suspect': suspectSteps,
   'generation-unaccepted': acceptSteps,
+  'writes-left-behind': leftBehindSteps,
 };
 
 /** The most urgent codes come first. While any of them is present, the steps of all other findings can wait. */
@@ -65,6 +67,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   // The steps for an outage start or restart members.
   ['force-new-cluster-set', 'no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
+  ['writes-left-behind'],
   ['defrag-paused', 'no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],
   [
@@ -121,7 +124,10 @@ export function nextSteps(findings: readonly Finding[]): Step[] {
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
   const codes = hasLostQuorum(findings) ? [...OUTAGE_CODES] : URGENT.flat();
   const causes = findings.filter(({ role }) => role === 'cause');
-  const others = codes.flatMap((code) => findings.filter((finding) => finding.code === code && finding.role === undefined));
+  // Its steps include the acceptance, after the way back.
+  const isBehind = findings.some(({ code }) => code === 'writes-left-behind');
+  const open = findings.filter(({ code }) => !isBehind || code !== 'generation-unaccepted');
+  const others = codes.flatMap((code) => open.filter((finding) => finding.code === code && finding.role === undefined));
   const first = twoClusters.length > 0 ? twoClusters : [...causes, ...others];
   const urgent = first.flatMap(stepsOf);
   const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));

@@ -10,7 +10,7 @@ import type { ClusterView } from '../etcd/types.ts';
 import { statusesOf } from '../etcd/cluster/cluster-view.ts';
 import { reportMaintenance, type MaintenanceReport } from '../maintenance/status.ts';
 import { advise, hasLostQuorum, nextSteps } from './advice.ts';
-import { collectAdviceFacts, collectDataFacts } from './advice/facts.ts';
+import { collectAdviceFacts, collectBackupFacts, collectDataFacts } from './advice/facts.ts';
 import { backups } from './checks/backups.ts';
 import { certificates } from './checks/certificates.ts';
 import { leadership } from './checks/leadership.ts';
@@ -22,7 +22,7 @@ import { withHost } from './host/symptoms.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
 import { verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
-import { storedSource } from './stored-backups.ts';
+import { listChangeLog, storedSource } from './stored-backups.ts';
 import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
@@ -112,7 +112,8 @@ async function assessRecoveries({
   const withoutStores = by === 'operator' || view.strays.length > 0 ? undefined : await assessStored(cluster, view, undefined, context);
   // Only the backups show whether the cluster has regained its size before.
   if (withoutStores !== undefined && withoutStores.voters === undefined) return withoutStores;
-  return assessStored(cluster, view, (await stored.read().catch(() => undefined))?.catalog, context);
+  const backups = await stored.read().catch(() => undefined);
+  return assessStored(cluster, view, backups?.catalog, context, () => listChangeLog(backups, context.signal));
 }
 
 /** Attaches steps to the findings, and orders the steps. */
@@ -120,7 +121,8 @@ async function withAdvice(checked: readonly CheckReport[], checkContext: CheckCo
   const { view, succession } = checkContext;
   const reports = checked.map((report) => ({ ...report, findings: deferToSuccession(report.findings, view, succession) }));
   const findings = reports.flatMap((report) => report.findings);
-  const facts = await collectAdviceFacts(checkContext, findings, await collectDataFacts(checkContext, findings));
+  const known = { ...(await collectBackupFacts(checkContext)), ...(await collectDataFacts(checkContext, findings)) };
+  const facts = await collectAdviceFacts(checkContext, findings, known);
   const checks = reports.map((report): CheckReport => {
     const advised = advise(report.findings, facts, hasLostQuorum(findings));
     // Findings that were dropped for lack of quorum cannot be evaluated now.

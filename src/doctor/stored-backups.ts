@@ -2,6 +2,7 @@
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { readStoredChanges, type StoredSegment } from '../changes/segments/stored-segments.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { openStores } from '../store/stores.ts';
@@ -36,6 +37,10 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
       await Promise.allSettled(stores.map((store) => store.close()));
     },
   };
+}
+
+export async function listChangeLog(backups: StoredBackups | undefined, signal: AbortSignal): Promise<readonly StoredSegment[]> {
+  return backups === undefined ? [] : (await readStoredChanges(backups.stores, backups.catalog.cluster, signal)).segments;
 }
 
 /** Without a configuration file, the cluster name can only be taken from the backups. */

@@ -1,4 +1,5 @@
 /** The doctor's results. They are plain JSON, because a daemon job returns them. */
+import type { NewestPoint } from '../changes/newest-point.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
@@ -35,6 +36,8 @@ export interface Finding {
   /** Set by `remedyWithNote`. Not part of the JSON output. */
   readonly remedyParts?: RemedyParts;
   readonly steps?: readonly Step[];
+  /** The stored data that has writes which the cluster lacks. Not part of the JSON output. */
+  readonly newerData?: NewestPoint;
   /** No adviser replaces these steps, even if there are none. Not part of the JSON output. */
   readonly isFinal?: true;
   /** A `cause` was found on this host, and comes first. A `symptom` follows from it, and shares its steps. Not part of the JSON output. */

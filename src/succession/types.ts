@@ -1,3 +1,4 @@
+import type { NewestPoint } from '../changes/newest-point.ts';
 import type { Succession } from '../format/succession.ts';
 
 /** One cluster of a recovery, as far as its members respond. IDs are in hex. */
@@ -22,6 +23,8 @@ export interface SuccessionState {
   readonly uninformed: readonly string[];
   /** Addresses of other clusters whose key shows that they have nothing to do with this one. */
   readonly unrelated: readonly string[];
+  /** The newest data of each of these clusters in the stores, by cluster ID. Undefined if the stores were not listed. */
+  readonly stored?: Readonly<Record<string, NewestPoint>> | undefined;
   /** Set while the cluster has fewer voters than before its restore, and no operator has accepted that. */
   readonly voters?: { readonly now: number; readonly before: number } | undefined;
 }

@@ -1,5 +1,5 @@
 /** Decides from the records which of the running clusters counts. Pure. */
-import { type Succession, supersededBy, winnerOf, withChoice } from '../format/succession.ts';
+import { type Succession, successionsAround, supersededBy, winnerOf, withChoice } from '../format/succession.ts';
 import type { SuccessionState } from './types.ts';
 
 export type SuccessionVerdict =
@@ -29,4 +29,18 @@ export function withWinner(records: readonly Succession[], winner: string, now: 
       reached.add(each.predecessor).add(each.successor);
     }
   return records.map((each) => chosen.get(each.id) ?? each);
+}
+
+/**
+ * Returns the clusters whose writes a choice of this one gives up: those that run, and those that have counted so far.
+ * @param known.records without that choice
+ */
+export function overruledBy(
+  winner: string,
+  known: { readonly records: readonly Succession[]; readonly running: readonly string[] },
+): string[] {
+  const { records, running } = known;
+  const related = new Set(successionsAround(records, winner).flatMap(({ predecessor, successor }) => [predecessor, successor]));
+  related.delete(winner);
+  return [...related].filter((id) => running.includes(id) || supersededBy(records, id) !== winner);
 }

@@ -1,7 +1,9 @@
 /** Assesses a cluster for a command that has listed the stores. The daemon has only an inventory, and does not load the catalog. */
 import { votersBeforeRestore, votersReached } from '../catalog/history/generations.ts';
-import { successionsOf } from '../catalog/history/successions.ts';
+import { clusterIdsIn, successionsOf } from '../catalog/history/successions.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { newestBackupOf, newestPointAfter } from '../changes/newest-point.ts';
+import type { Segment } from '../changes/segments/segments.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { accessOf } from '../etcd/client/access.ts';
@@ -12,16 +14,22 @@ import type { SuccessionState } from './types.ts';
 
 /**
  * @param catalog undefined if there is no store, or none responds
+ * @param listSegments lists the change log; it is called only after a recovery
  * @throws only when the signal aborts
  */
-export function assessStored(
+export async function assessStored(
   cluster: ClusterConfig,
   view: ClusterView,
   catalog: Catalog | undefined,
   context: Pick<JobContext, 'signal' | 'now'>,
+  listSegments: () => Promise<readonly Segment[]> = () => Promise.resolve([]),
 ): Promise<SuccessionState> {
   const stored = catalog === undefined ? [] : successionsOf(catalog);
   const votersBefore = catalog && votersBeforeRestore(catalog, hex(view.clusterId));
   const options = { keyPrefix: cluster.keyPrefix, stored, votersBefore, votersReached: catalog && votersReached(catalog) };
-  return assessSuccession(accessOf(cluster), view, options, context);
+  const state = await assessSuccession(accessOf(cluster), view, options, context);
+  if (catalog === undefined || state.records.length === 0) return state;
+  const segments = await listSegments();
+  const backups = [...clusterIdsIn(state.records)].flatMap((clusterId) => newestBackupOf(catalog, clusterId) ?? []);
+  return { ...state, stored: Object.fromEntries(backups.map((backup) => [backup.manifest.clusterId, newestPointAfter(backup, segments)])) };
 }

@@ -127,7 +127,7 @@ describe('a single member behind a symlink, with a small quota', () => {
     await victim.etcd.etcdctl(host, 'put', 'key', 'accident');
     const source = ['--from-data-dir', DATA, '--revision', '4'];
     const screen = await recover(host, [...source, '--without', 'secret'], { crashAt: 'restore-old-data-aside' });
-    expect(screen).toMatch(/all writes after revision 4.*all keys under secret/);
+    expect(screen).toMatch(/all keys under secret.*all writes after revision 4/);
     await recover(host, source, { code: 3 });
     expect([await victim.read(host, 'key'), await victim.read(host, 'secret')]).toEqual(['unwanted', '']);
   });

@@ -84,7 +84,7 @@ test('a run that changed nothing binds no later one, and one that did shows what
   await Promise.all([b.boot(), c.boot()]);
   await untilWritten(victim, b, 'later');
   expect(await recover(a, [...latest, '--lost', 'd2,d3', '--dry-run'])).toMatch(
-    new RegExp(`has a quorum.*backup ${newest}.*all writes after revision \\d+: member d. has revision \\d+`),
+    new RegExp(`has a quorum.*backup ${newest}.*the writes of revisions? [\\d to]+ in d. `),
   );
 });
 

@@ -4,9 +4,7 @@ import type { Catalog } from '../../catalog/types.ts';
 import { findLiveDifference } from '../../changes/recorder/live-records.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../../etcd/ids.ts';
-import { probeCluster } from '../../etcd/cluster/probe.ts';
-import type { ClusterAccess } from '../../etcd/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { foreignHistoryReason } from './generation.ts';
 
 export interface NewHistory {
@@ -23,9 +21,9 @@ export interface NewHistory {
 export async function detectNewHistory(
   catalog: Catalog,
   access: ClusterAccess,
-  { signal, logger, now }: { readonly signal: AbortSignal; readonly logger: Logger; readonly now: Date },
+  view: ClusterView,
+  { signal, now }: { readonly signal: AbortSignal; readonly now: Date },
 ): Promise<NewHistory | undefined> {
-  const view = await probeCluster(access, { signal, logger });
   const clusterId = hex(view.clusterId);
   const reason = foreignHistoryReason(catalog, view, now.getTime());
   if (reason !== undefined) return { clusterId, reason };

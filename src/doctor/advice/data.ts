@@ -22,7 +22,7 @@ export const dataSteps: Adviser = ({ code, measured }, facts) => {
   // An only member has no other data to be compared with.
   if (view.members.length === 1 && alarmedIds.length > 0)
     return [
-      { title: 'go back to the newest backup', why, commands: [warden('recover', '--latest')], decision: true },
+      { title: 'go back to the newest backup', why, commands: [warden('recover', facts.newestBackup ?? '--latest')], decision: true },
       { ...disarmStep(facts), title: 'or disarm CORRUPT, if you know that the data is correct', why: undefined },
     ];
   if (facts.hashes === undefined)

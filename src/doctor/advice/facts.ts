@@ -1,7 +1,7 @@
 /** Collects the facts that advice is based on. */
 import { currentGeneration } from '../../catalog/history/generations.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
+import { isEligible } from '../../restore/choose-backup.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
@@ -11,13 +11,14 @@ import { findNewestData, type SourceSearch } from '../../restore/candidates/find
 import { proofHistory } from '../../verify/proof/history.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { detectMemberPlatform } from '../rolling/host-setup.ts';
+import { listChangeLog } from '../stored-backups.ts';
 import type { Finding, CheckContext } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
 
 /** The search for the newest data reads up to two WAL files of 64 MB each. */
 const NEWEST_DATA_TIMEOUT_MS = 20_000;
 
-type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'unreachable'>;
+type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'newestBackup' | 'unreachable'>;
 
 /**
  * Combines facts that are already known. Only the way this host runs etcd still has to be detected.
@@ -66,6 +67,12 @@ export async function collectRecoveryFacts(
   return newest?.best === undefined ? {} : { newest };
 }
 
+/** Returns the backup that advice names, if it may lead back to one. */
+export async function collectBackupFacts({ by, stored }: CheckContext): Promise<KnownFacts> {
+  const backups = by === 'schedule' ? undefined : await stored.read().catch(() => undefined);
+  return { newestBackup: backups?.catalog.backups.findLast(isEligible)?.id };
+}
+
 /** HashKV blocks writes on the member, so hashes are compared only if the members differ and no backup identifies the wrong one. */
 export async function collectDataFacts(
   { by, cluster, stored, view, access, context }: CheckContext,
@@ -73,9 +80,10 @@ export async function collectDataFacts(
 ): Promise<KnownFacts> {
   if (by !== 'schedule' && findings.some(({ code }) => code === 'no-quorum')) {
     const backups = await stored.read().catch(() => undefined);
-    const segments = async (): Promise<readonly StoredSegment[]> =>
-      backups === undefined ? [] : (await readStoredChanges(backups.stores, backups.catalog.cluster, context.signal)).segments;
-    return collectRecoveryFacts({ cluster, view, context }, findings, { catalog: backups?.catalog, segments });
+    return collectRecoveryFacts({ cluster, view, context }, findings, {
+      catalog: backups?.catalog,
+      segments: () => listChangeLog(backups, context.signal),
+    });
   }
   const differ = findings.some(({ code }) => ['corrupt-alarm', 'members-disagree', 'members-diverged'].includes(code));
   if (!differ || by === 'schedule' || !view.quorum) return {};

@@ -83,10 +83,12 @@ function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly stri
 }
 
 /** The only voter cannot be replaced, because no other member has its data. */
-export function onlyVoterSteps(condition: string, why: string, { view, host, hasStore, warden }: AdviceFacts): Step[] {
+export function onlyVoterSteps(condition: string, why: string, facts: AdviceFacts): Step[] {
+  const { view, host, hasStore, warden, newestBackup } = facts;
+  const backup = newestBackup ?? 'latest';
   const [only, another] = view?.listed === undefined ? [] : votersOf(view);
   if (only === undefined || another !== undefined || !hasStore) return [];
-  const planner = warden('restore', '--latest', '--plan', ...(host?.platform === 'statefulset' ? ['--manifest', '-'] : []));
+  const planner = warden('restore', newestBackup ?? '--latest', '--plan', ...(host?.platform === 'statefulset' ? ['--manifest', '-'] : []));
   const plan = {
     commands: [host?.platform === 'statefulset' ? planCommand(host.unit ?? '', planner) : planner],
     answer: ANSWER,
@@ -97,18 +99,18 @@ export function onlyVoterSteps(condition: string, why: string, { view, host, has
   const withLog =
     dataDir === undefined
       ? undefined
-      : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', 'latest'];
+      : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', backup];
   if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why }];
   return [
     {
       title: `${condition}: ${what}`,
       why,
       where: locationOf(only),
-      commands: [warden('recover', ...(withLog ?? ['latest']))],
+      commands: [warden('recover', ...(withLog ?? [backup]))],
       notes:
         withLog === undefined
           ? []
-          : ['its raft log adds the later writes. If that is refused, `etcd-warden recover latest` uses the backup alone'],
+          : [`its raft log adds the later writes. If that is refused, \`etcd-warden recover ${backup}\` uses the backup alone`],
       answer: 'what is lost, then a question',
       decision: true,
     },
@@ -121,3 +123,34 @@ export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
   ...steps,
   ...onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
 ];
+
+/** The newest data comes first. Accepting the cluster gives it up. */
+export const leftBehindSteps: Adviser = ({ newerData }, facts) => {
+  if (newerData === undefined) return [];
+  const { backupId, args } = newerData;
+  return [
+    {
+      title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
+      ...goBackCommandOf(args, facts),
+      notes: [`to compare first, or to find the keys for \`get --put\`:\n${facts.warden('diff', backupId, 'live')}`],
+      decision: true,
+    },
+    {
+      title: 'only if you give those writes up: accept the cluster',
+      commands: [facts.warden('accept-cluster')],
+      answer: '"is accepted"',
+      decision: true,
+    },
+    { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
+  ];
+};
+
+function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
+  const answer = 'what the running cluster would lose, then a question';
+  if (host?.platform === 'statefulset' && host.unit !== undefined) {
+    const { where, commands } = recoverPodsStep(host.unit, '');
+    return { where, commands: commands.map((line) => `${line} ${command(...source)}`), answer };
+  }
+  if (mayRecover(host)) return { where: 'the host of one member', commands: [warden('recover', ...source)], answer };
+  return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };
+}

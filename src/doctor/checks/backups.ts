@@ -14,6 +14,7 @@ import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import { assessCluster } from '../assessment/assess.ts';
 import { gatherBackupFacts } from '../backups/gather.ts';
+import { findWritesLeftBehind } from '../backups/left-behind.ts';
 import { readHolders } from '../holders.ts';
 import type { BucketFacts } from '../backups/old-versions.ts';
 import { inspectStoreSettings } from '../backups/store-settings.ts';
@@ -80,6 +81,7 @@ async function checkBackups(
   const writeTests = await Promise.all(
     stores.filter(({ name }) => listed.has(name)).map((store) => testStore(store, settings.buckets.get(store.name), inventory, context)),
   );
+  const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog });
   return reportOf('backups', {
     measured: [
       ageText(assessment.backups ?? facts, nowMs),
@@ -88,7 +90,7 @@ async function checkBackups(
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    findings: [...leftBehind, ...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
 }

@@ -75,19 +75,38 @@ function superseded(state: SuccessionState, side: Side, winner: string, hasStore
   const winning = state.sides.find((each) => each.clusterId === winner);
   const isOwn = clusterId === state.clusterId;
   const ways = own === undefined ? joinSteps(state, side, winner) : undoSteps(side, own);
-  const gone: Step = {
-    title: `only if cluster ${winner} is permanently gone, or its recovery was undone: keep this cluster instead`,
-    commands: [acceptCommand(clusterId)],
-    decision: true,
-  };
   return {
     code: isOwn ? 'cluster-superseded' : 'superseded-running',
     subject: namesOf(side),
     measured: `cluster ${clusterId} runs on ${namesOf(side)}, but is superseded by cluster ${winner} ${why}`,
     evidence: [clusterId, winner].map((id) => writesText(state, id)),
-    steps: [saveStep(side, hasStore), ...ways, ...(isOwn && winning === undefined ? [gone] : [])],
+    steps: [saveStep(side, hasStore), ...ways, ...(isOwn && winning === undefined ? goneSteps(state, winner) : [])],
     isFinal: true,
   };
+}
+
+/** The backups of the cluster that is gone have the newest data, so they come first. */
+function goneSteps({ clusterId, stored }: SuccessionState, winner: string): Step[] {
+  const newest = stored?.[winner];
+  const remaining =
+    newest === undefined
+      ? 'Its backups may have them: `etcd-warden doctor` checks that if it has the stores'
+      : `They remain in backup ${newest.backupId}`;
+  const keep: Step = {
+    title: `only if cluster ${winner} is permanently gone, or its recovery was undone: keep this cluster instead`,
+    commands: [acceptCommand(clusterId)],
+    notes: [`that GIVES UP THE WRITES of cluster ${winner}. ${remaining}`],
+    decision: true,
+  };
+  if (newest === undefined) return [keep];
+  const recover: Step = {
+    title: `only if cluster ${winner} is permanently gone: recover its data from backup ${newest.backupId}, on the host of one member`,
+    commands: [command('etcd-warden', 'recover', ...newest.args, '--lost', winner)],
+    answer: 'what this cluster would lose, then a question',
+    notes: ['make sure that its hosts stay off, and add their members to --lost. For pods, add --statefulset NAMESPACE/NAME'],
+    decision: true,
+  };
+  return [recover, keep];
 }
 
 function contested(state: SuccessionState, rivals: readonly string[], hasStore: boolean): Finding {
@@ -190,16 +209,21 @@ function undoSteps(side: Side, { host }: Succession): Step[] {
 }
 
 /** The count includes the few keys that etcd-warden writes itself. */
-function writesText({ sides, records }: SuccessionState, clusterId: string): string {
+function writesText({ sides, records, stored }: SuccessionState, clusterId: string): string {
   const side = sides.find((each) => each.clusterId === clusterId);
-  if (side === undefined) return `cluster ${clusterId} does not respond to this host`;
+  if (side === undefined) {
+    const newest = stored?.[clusterId];
+    const inStores =
+      newest === undefined ? '' : `; the stores have its writes up to revision ${newest.revision} (backup ${newest.backupId})`;
+    return `cluster ${clusterId} does not respond to this host${inStores}`;
+  }
   const start =
     records.findLast(({ predecessor }) => predecessor === clusterId)?.source.revision ??
     records.findLast(({ successor }) => successor === clusterId)?.revision;
   const name = `cluster ${clusterId} (${namesOf(side)}${side.quorum === false ? '; no quorum' : ''})`;
   if (side.revision === undefined || start === undefined) return `${name} does not report its revision`;
   const writes = side.revision - BigInt(start);
-  if (writes <= 0n) return `${name} has no write that the other lacks`;
+  if (writes <= 0n) return `${name} has no write after revision ${start}`;
   return `${name} has ${writes} ${writes === 1n ? 'write' : 'writes'} of its own, after revision ${start}`;
 }
 

@@ -169,6 +169,14 @@ describe('choosing the point in time', () => {
     expect(requested).toBeUndefined();
   });
 
+  test('a time that the stored change log has not reached yet is a shortfall, and one within it is none', async () => {
+    record(Number(ten!.manifest.revision) + 1, Number(ten!.manifest.revision) + 3, '10:01:00.000');
+    const { shortfall, notes } = await choose({ at: '2026-11-22T10:03:13' });
+    expect(shortfall).toContain('ENDS EARLY, at 2026-11-22T10:03:00.000Z, 13s before');
+    expect(notes).toContain(shortfall);
+    expect((await choose({ at: '2026-11-22T10:02:13' })).shortfall).toBeUndefined();
+  });
+
   test('in a gap, the nearest earlier recovery point is used, and a command for each side is shown', async () => {
     record(101, 130, '08:01:00.000');
     const { recoveryPoint, notes } = await choose({ at: '2026-11-22T09:30' });

@@ -2,7 +2,7 @@
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
-import { coverage } from '../../changes/segments/segments.ts';
+import { holdsHistory } from '../../changes/newest-point.ts';
 import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
 import { openGenerationsOf } from '../../loss/generations.ts';
 import { withTimeout } from '../../util/timeouts.ts';
@@ -28,22 +28,9 @@ export async function listStoredData(catalog: Catalog, inputs: StoreInputs, sign
 
 /** Returns the newest backup of each history that no operator has given up, oldest first. */
 export function openBackupsOf(catalog: Catalog): Backup[] {
-  const counting = catalog.backups.filter((backup) => isUsable(backup) && backup.supersededBy === undefined);
+  const counting = catalog.backups.filter((backup) => holdsHistory(backup) && backup.supersededBy === undefined);
   const generations = catalog.generations.filter(({ lineage }) => counting.some(({ manifest }) => manifest.lineage === lineage));
   return openGenerationsOf(generations).flatMap(({ lineage }) => counting.findLast(({ manifest }) => manifest.lineage === lineage) ?? []);
-}
-
-/** The cluster may be superseded. */
-export function newestBackupOf({ backups }: Pick<Catalog, 'backups'>, clusterId: string): Backup | undefined {
-  return backups.findLast((backup) => isUsable(backup) && backup.manifest.clusterId === clusterId);
-}
-
-/** Returns the arguments of `recover` and `restore` for this backup and all of the change log that continues it. */
-export function newestSourceOf({ id, manifest }: Backup, { segments }: Pick<StoredData, 'segments'>): string[] {
-  const revision = BigInt(manifest.revision);
-  const ranges = coverage(segments.filter(({ lineage }) => lineage === manifest.lineage));
-  const continuing = ranges.find(({ first, last }) => first <= revision + 1n && last > revision);
-  return continuing === undefined ? [id] : [id, '--revision', String(continuing.last)];
 }
 
 /** Returns where the history of each backup ends, and the stores that may have more. */
@@ -64,10 +51,6 @@ export async function readStoredCopy(stored: StoredData, backup: Backup, revisio
     history: { kind: isInChangeLog ? 'changes' : 'backup', name, revision: String(revision), raftIndex },
     records: { kind: 'stored', branch: branchOf(backup, stored.catalog), salt: saltOf(manifest), fingerprints },
   };
-}
-
-function isUsable(backup: Backup): boolean {
-  return !isImported(backup) && backup.suspect === undefined && backup.state !== 'damaged';
 }
 
 function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): bigint {

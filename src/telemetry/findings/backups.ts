@@ -198,6 +198,15 @@ export const BACKUP_FINDINGS = {
     why: 'The endpoints point to a different cluster, or the cluster was restored. etcd-warden prunes no old backups until you accept the change.',
     ...actWithNote('If you expected the change, run `etcd-warden accept-cluster`.', 'Otherwise correct the endpoints.'),
   },
+  'writes-left-behind': {
+    verdict: 'bad',
+    title: 'the stores have writes that the cluster may have lost',
+    why: 'The members were rolled back, emptied or restored from older data, and clients work with that state. The next backup becomes `latest`, although an earlier one has those writes.',
+    ...actWithNote(
+      'Go back to the backup that `etcd-warden doctor` names, or copy its keys with `get --put`.',
+      'To give those writes up, run `etcd-warden accept-cluster`.',
+    ),
+  },
   'changes-behind': {
     verdict: 'warn',
     title: 'the change log is not reaching the stores',

@@ -152,8 +152,13 @@ test.concurrent('old members that return are told to join, on both sides, and th
   expect(alone.commands.map((line) => line.split(' ').slice(1, 3).join(' '))).toEqual([
     'backup --endpoints',
     'recover --join',
+    `recover ${result.id}`,
     'accept-cluster --cluster-id',
   ]);
+  const accepted = await on(m2, 'accept-cluster', '--cluster-id', predecessor, '--from', store);
+  expect(accepted.json()['loss']).toMatchObject({
+    givenUp: expect.arrayContaining([result.id, successor].map((name) => expect.objectContaining({ name }))),
+  });
 });
 
 test.concurrent('an old cluster that kept its quorum is contested until accept-cluster on one side decides', async () => {

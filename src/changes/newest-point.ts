@@ -1,0 +1,30 @@
+/** Finds the newest data that the stores have of one history. Pure. */
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import { coverage, type Segment } from './segments/segments.ts';
+
+export interface NewestPoint {
+  readonly backupId: string;
+  readonly revision: string;
+  /** The arguments of `recover` and `restore` that name it. */
+  readonly args: readonly string[];
+}
+
+/** Whether a backup shows what its cluster had, even if it was never verified. */
+export function holdsHistory(backup: Backup): boolean {
+  return !isImported(backup) && backup.suspect === undefined && backup.state !== 'damaged';
+}
+
+/** The cluster may be superseded. */
+export function newestBackupOf({ backups }: Pick<Catalog, 'backups'>, clusterId: string): Backup | undefined {
+  return backups.findLast((backup) => holdsHistory(backup) && backup.manifest.clusterId === clusterId);
+}
+
+/** Returns this backup with all of the change log that continues it. */
+export function newestPointAfter({ id, manifest }: Backup, segments: readonly Segment[]): NewestPoint {
+  const own = BigInt(manifest.revision);
+  const ranges = coverage(segments.filter(({ lineage }) => lineage === manifest.lineage));
+  const continuing = ranges.find(({ first, last }) => first <= own + 1n && last > own);
+  if (continuing === undefined) return { backupId: id, revision: manifest.revision, args: [id] };
+  const revision = String(continuing.last);
+  return { backupId: id, revision, args: [id, '--revision', revision] };
+}

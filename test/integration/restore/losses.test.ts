@@ -1,0 +1,93 @@
+// @programs etcd-3.6
+/** What `doctor`, `accept-cluster`, `restore` and `member replace` say about writes that the kept history lacks. */
+import { cpSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { LossAccount } from '../../../src/loss/types.ts';
+import { readAccount } from '../../../src/restore/loss/compare.ts';
+import { readDiskCopy, readMemberCopy } from '../../../src/restore/loss/copies.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { until } from '../../support/processes.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+
+const signal = new AbortController().signal;
+
+async function lossOf(...args: string[]): Promise<LossAccount> {
+  const result = await runInProcess([...args, '--json']);
+  expect(result).toMatchObject({ stdout: expect.stringContaining('"loss"') });
+  return result.json<{ loss: LossAccount }>().loss;
+}
+
+test.concurrent('a cluster that was rolled back and has passed its old revision is unhealthy until its loss is accepted', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const [member] = cluster.members as [Member];
+  const directory = temporaryDirectory('losses');
+  const [store, saved] = [join(directory, 'store'), join(directory, 'vm')];
+  const both = ['--endpoints', member.endpoint, '--from', store];
+  await member.stop();
+  cpSync(member.dataDir, saved, { recursive: true });
+  await member.restart();
+  await cluster.etcdctl(['put', 'precious', 'value']);
+  const { id } = (await runInProcess(['backup', '--endpoints', member.endpoint, '--to', store, '--json'])).json<{ id: string }>();
+  await member.stop();
+  rmSync(member.dataDir, { recursive: true });
+  cpSync(saved, member.dataDir, { recursive: true });
+  await member.restart();
+  for (let count = 0; count < 12; count++) await cluster.etcdctl(['put', 'other', 'value']);
+
+  const doctor = await runInProcess(['doctor', ...both]);
+  expect(doctor.code).toBe(1);
+  expect(doctor.stdout).toMatch(new RegExp(`what to do next.*etcd-warden (recover|restore) ${id}.*accept-cluster`, 's'));
+  expect(await lossOf('accept-cluster', '--dry-run', ...both)).toMatchObject({ verdict: 'lost', givenUp: [{ kind: 'backup', name: id }] });
+  expect(await runInProcess(['accept-cluster', ...both])).toMatchObject({ code: 0, stderr: expect.stringMatching(`^lost .*${id}`) });
+  expect((await runInProcess(['doctor', '--json', ...both])).stdout).not.toContain('writes-left-behind');
+});
+
+test.concurrent('a restore over newer data names its revisions, and the moved data can be exported under any name', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const [member] = cluster.members as [Member];
+  const directory = temporaryDirectory('losses');
+  const store = join(directory, 'store');
+  const backup = await runInProcess(['backup', '--endpoints', member.endpoint, '--to', store, '--json']);
+  await cluster.etcdctl(['put', 'precious', 'value']);
+  const range = { after: backup.json()['revision'], until: String(await cluster.revision()) };
+  await member.stop();
+  cpSync(member.dataDir, join(directory, 'copy'), { recursive: true });
+
+  const target = ['--member', 'm1', '--initial-cluster', `m1=${member.peer}`, '--data-dir', member.dataDir, '--platform', 'plain'];
+  const loss = await lossOf('restore', '--latest', '--replace', '--from', store, '--endpoints', member.endpoint, ...target);
+  expect(loss.givenUp).toMatchObject([{ certainty: 'lost', kind: 'disk', name: member.dataDir, ...range }, { certainty: 'unknown' }]);
+
+  const [moved, file] = [join(directory, 'member.before-restore-20260101T000000Z'), join(directory, 'old.db')];
+  renameSync(join(directory, 'copy', 'member'), moved);
+  expect(await runInProcess(['export', moved, file])).toMatchObject({ code: 0 });
+  expect((await runInProcess(['get', file, 'precious'])).stdout).toContain('value');
+});
+
+test.concurrent('a replacement promises that no write is lost only after it has compared the records', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2, m3] = cluster.members as [Member, Member, Member];
+  const onM1 = (...args: string[]) => cluster.etcdctl(args, { endpoints: [m1.endpoint] });
+  const replace = (...args: string[]) => lossOf('member', 'replace', 'm3', '--dry-run', '--endpoints', m1.endpoint, ...args);
+  for (const key of ['a', 'b', 'c']) await onM1('put', key, 'value');
+  await cluster.etcdctl(['del', 'a'], { endpoints: [m3.endpoint] });
+  await onM1('compact', '3');
+  expect(await replace('--healthy')).toMatchObject({ verdict: 'none' });
+  await m3.stop();
+  await onM1('put', 'later', 'value');
+  expect(await replace()).toMatchObject({ verdict: 'unknown', givenUp: [{ name: 'm3' }] });
+  expect(await replace('--data-dir', m3.dataDir)).toMatchObject({ verdict: 'none' });
+
+  // A member without a quorum can be compared too.
+  await m2.kill();
+  await until(async () => (await m1.status()).leader === 0n, 'm1 still has a leader');
+  const disk = await readDiskCopy({ dataDir: m3.dataDir, walDir: undefined }, signal);
+  const running = await readMemberCopy('m1', cluster.access(), m1.endpoint, signal);
+  expect((await readAccount(disk, [running], signal)).givenUp).toMatchObject([{ certainty: 'lost', after: '5', until: '6' }]);
+
+  await m2.restart();
+  await onM1('compact', '6');
+  expect(await replace('--data-dir', m3.dataDir)).toMatchObject({ verdict: 'unknown' });
+});

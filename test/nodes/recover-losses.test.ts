@@ -1,0 +1,116 @@
+// @programs debian-root etcd-3.6 ip
+/** Two histories on hosts with systemd: each command says what it gives up, and its advice brings the writes back. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { LossAccount } from '../../src/loss/types.ts';
+import { program } from '../../tools/programs.ts';
+import type { Host } from '../support/nodes/host.ts';
+import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
+import { startVictim } from '../support/nodes/systemd/disasters.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+
+const DATA = '/var/lib/etcd/default';
+const options = { transcript: 'losses' };
+
+let site: Site;
+beforeAll(async () => void (site = await startSite()));
+afterAll(() => site.stop());
+
+async function backUp(host: Host, store: string): Promise<string> {
+  return (JSON.parse(await host.sh(`etcd-warden backup --json --to ${store}`)) as { id: string }).id;
+}
+
+/** Runs the command that the output prints for the abandoned writes, and reads a key from its file. */
+async function readSaved(host: Host, output: string, key: string): Promise<string> {
+  const [, save] = /`(etcd-warden export [^`]+)`/.exec(output) ?? [];
+  expect(save, output).toBeDefined();
+  return host.sh(`cd "$(mktemp -d -p /var/tmp)" && ${save} && etcd-warden get ./old.db ${key}`);
+}
+
+/** Returns the arguments of the `recover` with this backup that `doctor` advises, before any `accept-cluster`. */
+async function advisedRecovery(host: Host, store: string, id: string): Promise<string[]> {
+  const { code, stdout } = await warden(host, ['doctor', '--from', store], options);
+  const steps = stdout.slice(stdout.indexOf('what to do next'));
+  expect(code).toBe(1);
+  expect(steps).toMatch(new RegExp(`recover ${id}.*accept-cluster`, 's'));
+  const [, args = ''] = new RegExp(`^ +etcd-warden recover (${id}.*)$`, 'm').exec(steps.replaceAll('\\\n', '')) ?? [];
+  return args.split(/ +/);
+}
+
+test('hosts that were restored separately are stopped and joined, and their writes can be saved', async () => {
+  const victim = await startVictim(site, ['s1', 's2', 's3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await site.network.copyIn(program('etcdutl', '3.6'), '/mnt/bin/etcdutl');
+  await victim.etcd.etcdctl(a, 'put', 'common', 'value');
+  await backUp(c, '/var/store');
+  await victim.etcd.etcdctl(a, 'snapshot', 'save', '/mnt/snapshot.db');
+  const restore = `systemctl stop etcd; rm -r ${DATA}; etcdutl snapshot restore /mnt/snapshot.db --data-dir ${DATA}; chown -R etcd: ${DATA}`;
+  await Promise.all([a, b, c].map((host) => host.sh(`${restore}; systemctl start etcd`)));
+  // All three have the same IDs and the same revision.
+  for (const host of [a, b, c]) await victim.etcd.etcdctl(host, 'put', host.name, 'precious');
+
+  const from = ['--from', '/var/store'];
+  expect(await recover(c, from, { ...options, code: 14 })).toMatch(/runs separately on s1 .* s2 .*--from-data-dir/);
+  const recovering = recover(c, ['--from-data-dir', DATA, ...from], options);
+  await Promise.race([untilWaiting(c), recovering]);
+  const join = ['--join', c.address];
+  const [screen, joined] = await Promise.all([
+    recovering,
+    recover(a, join, options),
+    recover(b, join, { ...options, crashAt: 'recover-join' }),
+  ]);
+  expect(screen).toMatch(/lost the writes that only s1 .* the writes that only s2 /);
+  expect(await readSaved(a, joined, 's1')).toContain('precious');
+
+  // This is what an attempt leaves whose learner could not start.
+  await b.sh(`mkdir -p ${DATA}.replaced-29990101T000000Z/member`);
+  expect(await readSaved(b, await recover(b, join, options), 's2')).toContain('precious');
+  expect(await victim.listVoters(c)).toEqual(['s1', 's2', 's3']);
+  await Promise.all([a, b, c].map((host) => host.powerOff()));
+});
+
+test('when the recovered host dies before another has joined, the advice leads to its backup', async () => {
+  const victim = await startVictim(site, ['g1', 'g2', 'g3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  const store = '/mnt/gone';
+  await backUp(a, store);
+  await Promise.all([b.powerOff(), c.powerOff()]);
+  await recover(a, ['--lost', 'g2,g3', '--from', store], options);
+  await victim.etcd.etcdctl(a, 'put', 'key', 'precious');
+  const id = await backUp(a, store);
+  await a.powerOff();
+  await Promise.all([b.boot(), c.boot()]);
+  await b.sh('systemctl start etcd');
+
+  const recovering = recover(b, [...(await advisedRecovery(b, store, id)), '--lost', 'g1'], options);
+  await Promise.race([untilWaiting(b), recovering]);
+  await Promise.all([recovering, recover(c, ['--join', b.address], options)]);
+  expect(await victim.read(c, 'key')).toBe('precious');
+  await Promise.all([b.powerOff(), c.powerOff()]);
+});
+
+test('after a VM rollback, the advice leads to the newer backup, and a recovery and its undo both name their loss', async () => {
+  const victim = await startVictim(site, ['v1'], '3.6');
+  const [host] = victim.hosts;
+  const put = (key: string) => victim.etcd.etcdctl(host, 'put', key, 'precious');
+  const store = '/var/store';
+  const from = ['--from', store];
+  // On a mount point, only `member` can be moved aside.
+  await host.sh(`systemctl stop etcd; mount --bind ${DATA} ${DATA}; cp -a ${DATA}/member /var/vm; systemctl start etcd`);
+  await put('before');
+  const id = await backUp(host, store);
+  const planned = JSON.parse(await recover(host, ['--from-data-dir', DATA, '--dry-run', '--json', ...from])) as { loss: LossAccount };
+  expect(planned.loss).toMatchObject({ verdict: 'none', givenUp: [] });
+  await host.sh(`systemctl stop etcd; rm -r ${DATA}/member; cp -a /var/vm ${DATA}/member; systemctl start etcd`);
+  await put('after');
+
+  expect(await recover(host, from, { ...options, code: 14 })).toContain(`add ${id}`);
+  const args = await advisedRecovery(host, store, id);
+  await recover(host, args, { ...options, crashAt: 'recover-configure' });
+  expect(await readSaved(host, await recover(host, args, options), 'after')).toContain('precious');
+  expect(await victim.read(host, 'before')).toBe('precious');
+
+  await put('later');
+  const undone = await recover(host, ['--undo', ...from], options);
+  expect(undone).toMatch(new RegExp(`lost clients have written 1 key.* later.*backup ${id}`));
+  expect(await readSaved(host, undone, 'later')).toContain('precious');
+});
