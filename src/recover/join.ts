@@ -30,11 +30,12 @@ import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
 import type { GatheredFacts, JoinDecision, OldMember, Target } from './decide/types.ts';
 import { checkJoinTarget } from './host/join-target.ts';
+import { readForeignData, readUnexpectedData } from './host/later-data.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
-import { locateOldData, type MovedData } from './host/old-data.ts';
+import { locateOldData } from './host/old-data.ts';
 import { checkJoinEdits, managerOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { type JoinJournal, saveJournal } from './journal.ts';
+import { type JoinJournal, type SavedJournal, saveJournal } from './journal.ts';
 import { checkLogin } from './login.ts';
 import { openLocalReplace } from './repair.ts';
 import type { Situation } from './situation.ts';
@@ -135,13 +136,16 @@ export async function checkJoin(journal: JoinJournal, situation: Situation | und
 
 /** The recovered cluster is kept, as far as it continues the old one. The old data of this host is given up. */
 export async function readJoinLoss(
-  moved: MovedData,
+  journal: SavedJournal,
   { endpoint, succession }: Pick<JoinDecision, 'endpoint' | 'succession'>,
   context: RecoverContext,
 ): Promise<LossAccount> {
   const { signal } = context;
-  const { member } = moved;
-  const oldData = member.hasData ? [await readDiskCopy((await locateOldData(moved)) ?? member, signal)] : [];
+  const { member } = journal;
+  const oldData = member.hasData ? [await readDiskCopy((await locateOldData(journal)) ?? member, signal)] : [];
+  // A rebuild is taken back first, and a join keeps the data that it has received.
+  const readLaterData = journal.mode === 'rebuild' ? readUnexpectedData : readForeignData;
+  oldData.push(...(await readLaterData(journal, context)));
   if (succession === undefined)
     return readAccount(unreadableCopy('member', `the new cluster on ${hostOf(endpoint)}`, 'it does not run yet'), oldData, signal);
   const recovered: DataCopy = {

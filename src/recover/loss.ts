@@ -38,6 +38,8 @@ export interface RebuildScope {
   readonly raftLogLoss: readonly Omission[];
   /** The new cluster, if an earlier run has built it. */
   readonly successor?: string | undefined;
+  /** What was put into the data directory since that run. */
+  readonly foreign?: readonly DataCopy[];
 }
 
 /** For a new run. */
@@ -54,7 +56,7 @@ export function readRebuildHistories(
 }
 
 export async function readHistories(scope: RebuildScope, context: RecoverContext): Promise<Histories> {
-  const { member, rebuild, successor } = scope;
+  const { member, rebuild, successor, foreign = [] } = scope;
   const { signal } = context;
   const keepsOwnData = isWholeDisk(rebuild.source, member.dataDir);
   const { stored, copies: inStores } = await readStoredHistories(context, successor);
@@ -66,7 +68,7 @@ export async function readHistories(scope: RebuildScope, context: RecoverContext
   const omissions = [...scope.raftLogLoss, ...omissionsOf(rebuild)];
   if (rebuild.losesV2 === true) omissions.push(V2_LOSS);
   if (!keepsOwnData) omissions.push(laterWritesOf(rebuild, context.now()));
-  const others = [...onThisHost, ...onOtherHosts.flat(), ...lostClustersOf(scope.clusters), ...inStores];
+  const others = [...onThisHost, ...foreign, ...onOtherHosts.flat(), ...lostClustersOf(scope.clusters), ...inStores];
   return { kept: kept.history, others: await compareCopies(kept, others, signal), omissions };
 }
 
@@ -93,14 +95,15 @@ function whereItIsNow({ rebuild, member, oldData }: RebuildScope): KeptSource {
 }
 
 /** A member that runs knows more than its files, which may even be deleted. */
-async function readOwnCopies({ member, oldData, probe, successor }: RebuildScope, signal: AbortSignal): Promise<DataCopy[]> {
+async function readOwnCopies({ member, oldData, probe, successor, foreign = [] }: RebuildScope, signal: AbortSignal): Promise<DataCopy[]> {
   const name = member.pod?.claim ?? member.dataDir;
   const running = await probe.sightingAt([member.localUrl]);
-  if (running?.status !== undefined && running.clusterId !== successor) {
+  if (running?.status !== undefined && running.clusterId !== successor && foreign.length === 0) {
     const remainsIn = oldData === undefined ? 'its open files, until it stops' : undefined;
     return [withHistory(memberCopyOf(name, probe.access, running.status), { kind: 'disk', remainsIn })];
   }
-  return oldData === undefined ? [] : [withHistory(await readDiskCopy(oldData, signal), { name })];
+  if (oldData === undefined) return [];
+  return [withHistory(await readDiskCopy(oldData, signal), { name: member.pod?.claim ?? oldData.dataDir })];
 }
 
 /** Whatever runs at the address of an old member counts, with any cluster ID. */

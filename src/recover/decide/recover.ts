@@ -222,7 +222,7 @@ function supersededClusters(
     return new Refusal(
       'other-cluster',
       `the backups are of cluster ${clusterId}, whose member ${running.name} is running, and this host belongs to cluster ${own.clusterId}`,
-      'run `recover` on a host of that cluster, or without its stores. For a separate copy of it, such as for staging, use `etcd-warden restore --plan`',
+      'run `recover` on a host of that cluster, or without its stores. To make this host its member, use `etcd-warden member replace` with its --endpoints, and --peer-urls. For a separate copy of it, such as for staging, use `etcd-warden restore --plan`',
     );
   const isListed = clusterId === own.clusterId && members.every(({ id }) => own.members.some((each) => each.id === id));
   const isFromOwn = source.clusterId !== undefined && source.clusterId !== clusterId && source.clusterId === own.clusterId;

@@ -27,7 +27,8 @@ export function rivalsOf(observed: Observation, successor?: string): Rival[] {
   const records = observed.successions.map(({ contested: _contested, ...record }): Succession => record);
   const standing = records.filter(({ withdrawn }) => withdrawn !== true);
   const family = new Set([...own, ...own.flatMap((id) => idsIn(successionsAround(standing, id)))]);
-  const recorded = new Set(idsIn(records));
+  // A recovery that was undone says nothing about a rival that it had declared lost.
+  const recorded = new Set([...idsIn(standing), ...records.map((each) => each.successor)]);
   const heads = new Set([...family].map((id) => supersededBy(records, id) ?? id));
   const liveAt = (id: string): string | undefined => running.find(({ clusterId }) => clusterId === id)?.endpoint;
   // A cluster that was declared lost has no listed members, so nothing else would notice its return.

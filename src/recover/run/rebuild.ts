@@ -10,6 +10,7 @@ import { saveControlPlane, withControlPlane } from '../control-plane.ts';
 import { lostAfterResume, locationOf, othersOf, resolveLost } from '../decide/members.ts';
 import { hasApiServer } from '../decide/order.ts';
 import type { Command, OldCluster, OldMember, RebuildDecision } from '../decide/types.ts';
+import { readForeignData } from '../host/later-data.ts';
 import { checkHost } from '../host/local-member.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
 import { serviceOf } from '../host/service.ts';
@@ -141,6 +142,7 @@ async function readResumeLoss({ context, findings }: HostRun, journal: RebuildJo
     probe: gathered(findings, 'probe'),
     raftLogLoss: journal.raftLogLoss ?? (rebuild.dropsLog ? [DROPPED_LOG] : []),
     successor,
+    foreign: await readForeignData(journal, context),
   };
   const { kept, others, omissions } = await readHistories(scope, context);
   return accountOf(kept, others, omissions);

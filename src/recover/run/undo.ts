@@ -10,6 +10,7 @@ import type { DataCopy } from '../../restore/loss/types.ts';
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
+import { readUnexpectedData } from '../host/later-data.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
 import { readStoredHistories } from '../loss.ts';
@@ -50,7 +51,7 @@ async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, wri
   const { signal } = host.context;
   const { member } = journal;
   const kept = member.hasData ? await readDiskCopy((await locateOldData(journal)) ?? member, signal) : emptyCopy(member.dataDir);
-  if (!mayBeInUse(journal)) return accountOf(kept.history, []);
+  if (!mayBeInUse(journal)) return readAccount(kept, await readUnexpectedData(journal, host.context), signal);
   const newData = await readNewData(host, journal);
   if (journal.mode === 'join') {
     const remainsIn = `cluster ${journal.successor} as long as it runs, and in the data that is moved aside`;

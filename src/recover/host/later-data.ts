@@ -1,0 +1,49 @@
+/** Between two runs, an operator may have started the new member, or restored other data. A journal does not show that. */
+import { ownKeys } from '../../etcd/kv/own-keys.ts';
+import { hasData } from '../../local-data/data-dir.ts';
+import { keyOf } from '../../mvcc/key-value.ts';
+import { encodeRevision } from '../../mvcc/revision.ts';
+import { readIdentity } from '../../platform/instances/list.ts';
+import { readDiskCopy } from '../../restore/loss/copies.ts';
+import type { DataCopy } from '../../restore/loss/types.ts';
+import type { RecoverContext } from '../context.ts';
+import { withRecords } from '../history.ts';
+import type { SavedJournal } from '../journal.ts';
+import { locateOldData } from './old-data.ts';
+
+/** Returns the data in the member's directory if it is neither the old data nor that of the run's cluster. */
+export async function readForeignData(journal: SavedJournal, { signal }: RecoverContext): Promise<DataCopy[]> {
+  return (await identifyContent(journal)) === 'foreign' ? [await readDiskCopy(journal.member, signal)] : [];
+}
+
+/** Returns what is given up if a run is taken back that has not opened its member to clients. */
+export async function readUnexpectedData(journal: SavedJournal, context: RecoverContext): Promise<DataCopy[]> {
+  const content = await identifyContent(journal);
+  if (content === 'old') return [];
+  const disk = await readDiskCopy(journal.member, context.signal);
+  const builtAt = content === 'new' && journal.mode === 'rebuild' ? journal.restoreRecord?.revision : undefined;
+  if (builtAt !== undefined && (await hasNoClientWrite(disk, BigInt(builtAt), context))) return [];
+  return [disk];
+}
+
+/** `old`: the directory has the data that the run found, or none. */
+async function identifyContent(journal: SavedJournal): Promise<'old' | 'new' | 'foreign'> {
+  const { member, successor } = journal;
+  if (!(await hasData(member.dataDir))) return 'old';
+  if (successor !== undefined && (await readIdentity(member))?.clusterId === successor) return 'new';
+  return member.hasData && (await locateOldData(journal)) === undefined ? 'old' : 'foreign';
+}
+
+/** @returns false if that cannot be shown */
+async function hasNoClientWrite({ history, records }: DataCopy, after: bigint, { cluster, signal }: RecoverContext): Promise<boolean> {
+  if (records.kind !== 'database' || history.unapplied !== 0) return false;
+  const isOwn = ownKeys(cluster.keyPrefix);
+  const from = encodeRevision({ main: after + 1n, sub: 0n, tombstone: false });
+  const isUnused = await withRecords(records.path, signal, async (bucket) => {
+    for await (const batch of bucket.batches({ from, signal })) {
+      if (batch.some(({ value }) => !isOwn(keyOf(value)))) return false;
+    }
+    return true;
+  });
+  return isUnused === true;
+}
