@@ -3,7 +3,7 @@ import { simulate } from '../../../test/support/recovery-model/simulate.ts';
 
 const STORIES = 1_500;
 
-test('whatever fails and whatever operators type, one cluster is writable, no data is deleted, and the advice heals it', () => {
+test('whatever fails and whatever operators type, one cluster is writable, no write is lost unannounced, and the advice heals it', () => {
   const outcomes = new Map<string, number>();
   for (let seed = 1; seed <= STORIES; seed++) simulate(seed, outcomes);
   // The stories must reach every decision, and every refusal that the model can cause.
@@ -18,5 +18,9 @@ test('whatever fails and whatever operators type, one cluster is writable, no da
     'ends-quorum',
     'second-quorum',
   ];
-  expect([...outcomes.keys()]).toEqual(expect.arrayContaining([...decisions, ...refusals]));
+  const byHand = ['VM rollback', 'etcdutl snapshot restore', '--force-new-cluster', 'restore --plan', 'accept-cluster'];
+  expect([...outcomes.keys()]).toEqual(expect.arrayContaining([...decisions, ...refusals, ...byHand]));
+  // Only a story with a final cluster checks the writes.
+  expect(outcomes.get('final cluster')).toBeGreaterThan(STORIES / 3);
+  expect(outcomes.get('final cluster after manual work')).toBeGreaterThan(STORIES / 10);
 }, 120_000);

@@ -3,12 +3,13 @@ import { WardenError } from '../../../src/errors.ts';
 import { supersededBy } from '../../../src/format/succession.ts';
 import { decide, type Plan } from '../../../src/recover/decide/decide.ts';
 import { joinStartOf } from '../../../src/recover/decide/join.ts';
-import { findUndeclared, isRunning, othersOf, resolveLost } from '../../../src/recover/decide/members.ts';
+import { findUndeclared, lostAfterResume, othersOf, resolveLost } from '../../../src/recover/decide/members.ts';
 import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
-import { hasStoppedHost, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
+import { hasStoppedHost, mayBeInUse, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
 import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecision } from '../../../src/recover/decide/types.ts';
 import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn } from './facts.ts';
+import { atAddress, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
 import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World } from './world.ts';
 
@@ -76,7 +77,8 @@ function planOn(run: Run, command: Command): Planned {
     source(facts) {
       const isOwnUsable = data !== undefined && supersededBy(facts.situation!.successions, data.clusterId) === undefined;
       const isBackupNewer = backup?.clusterId === data?.clusterId && backup !== undefined && revisionOf(backup) > revisionOf(data!);
-      source = { [LATEST]: backup, [OWN_DATA]: data, '': isOwnUsable && !isBackupNewer ? data : backup }[command.named];
+      const byId = run.hasStore ? world.store.backups.find((each) => world.idOf(each) === command.named) : undefined;
+      source = byId ?? { [LATEST]: backup, [OWN_DATA]: data, '': isOwnUsable && !isBackupNewer ? data : backup }[command.named];
       const running = others(facts).map(({ name, data: theirs }) => {
         return { name, endpoint: clientUrlOf(name), revision: revisionOf(theirs!), raftTerm: 1n, raftIndex: BigInt(theirs!.index) };
       });
@@ -107,6 +109,7 @@ function planOn(run: Run, command: Command): Planned {
       controlPlane: undefined,
       hasLostOldData: journal?.old !== undefined && !host.aside.includes(journal.old),
       hasStores: run.hasStore,
+      newestBackup: backup && world.idOf(backup),
       backedUp: undefined,
     },
   };
@@ -130,20 +133,29 @@ function* execute(
   const earlier = [...(facts.situation ?? run.recorded).successions];
   if (plan.action === 'repair') {
     const other = world.host(facts.situation!.reads.find(({ outcome }) => outcome === 'ok')!.member);
-    if (old?.writes.some((write) => !other.data!.writes.includes(write)))
-      world.fail(`the repair of ${host.name} drops writes without saying so`);
+    if (!world.isManual && old?.writes.some((write) => !other.data!.writes.includes(write)))
+      world.fail(`the repair of ${host.name} drops writes`);
+    showAccount(world, other.data, onDisk(host));
     host.isHeld = true;
     yield;
     yield* addAndPromote(run, other);
     host.journal = undefined;
   } else if (plan.action === 'undo') {
     declare(run, plan.undeclared, plan.cluster === undefined ? [] : [plan.cluster], operator);
-    if (last!.mode === 'join' && !plan.endsQuorum && wouldEndQuorum(world, host) && host.data!.clusterId === last!.successor)
+    if (
+      !world.isManual &&
+      last!.mode === 'join' &&
+      !plan.endsQuorum &&
+      wouldEndQuorum(world, host) &&
+      host.data!.clusterId === last!.successor
+    )
       world.fail(`the undo on ${host.name} ends the quorum without saying so`);
+    showUndo(run, last!, plan.cluster);
     Object.assign(last!, { state: 'undoing', owesStores: false, done: last!.done.filter((name) => !plan.again.includes(name)) });
     yield* perform(run, last!, undoOrder(shape(last!), last!));
   } else if (plan.action === 'join') {
     if (plan.start === 'take-back') {
+      showAccount(world, plan.succession && world.host(facts.command.joinHost).data, onDisks(host, last!.old));
       last!.state = 'undoing';
       yield* perform(run, last!, takeBackOrder(shape(last!), last!));
     }
@@ -155,21 +167,44 @@ function* execute(
     const { clusters, running } = plan;
     const lost = declare(run, plan.undeclared, clusters, operator, plan.action === 'resume');
     checkSource(run, { plan, facts, source });
+    if (plan.action === 'rebuild') checkStops(run, plan);
     const rebuild = { named: facts.command.named, hadQuorum: plan.quorum === 'yes', clusters, running, lost };
     const journal: ModelRebuild =
       plan.action === 'resume'
         ? (last as ModelRebuild)
-        : { ...fresh(), mode: 'rebuild', rebuild, old, earlier, source: { ...source! }, successions: [] };
-    const returned = othersOf(clusters).flatMap((other) => (isRunning(other) ? [other.name] : []));
-    Object.assign(journal.rebuild, {
-      clusters,
-      running,
-      lost: [...journal.rebuild.lost, ...lost].filter((name) => !returned.includes(name)),
-    });
+        : { ...fresh(), mode: 'rebuild', rebuild, old, earlier, source: source!, successions: [] };
+    Object.assign(journal.rebuild, { clusters, running });
+    journal.rebuild.lost = lostAfterResume(journal, lost);
+    showRebuild(run, journal);
     Object.assign(journal, { state: 'running', done: journal.done.filter((name) => !plan.again.includes(name)) });
     yield* perform(run, journal, rebuildOrder(shape(journal), journal.rebuild));
     for (const { name } of othersOf(clusters)) run.print(`run \`etcd-warden recover --join ${host.name}\` on ${name}`);
   }
+}
+
+function showRebuild({ world, host, hasStore }: Run, { source, old, successor, rebuild: { clusters } }: ModelRebuild): void {
+  const names = world.initial.map(({ name }) => name).filter((name) => name !== host.name);
+  const seen = [
+    ...onDisks(host, old, successor).filter(({ data }) => !data.includes(source)),
+    ...names.map((name) => atAddress(world, host, name)),
+    ...clusters.flatMap(({ clusterId = '', members }) => (members.length === 0 ? silentCluster(world, clusterId) : [])),
+    ...inStore(world, hasStore),
+  ];
+  showAccount(world, source, seen);
+  if (source !== old) showLaterWrites(world, source, seen);
+}
+
+function showUndo({ world, host, hasStore }: Run, journal: ModelJournal, cluster: OldCluster | undefined): void {
+  if (!mayBeInUse(journal)) return showAccount(world, journal.old, host.data === journal.old ? [] : onDisk(host));
+  const others = othersOf(cluster === undefined ? [] : [cluster]).map(({ name }) => atAddress(world, host, name));
+  showAccount(world, journal.old, [...onDisk(host), ...(journal.mode === 'join' ? [] : [...others, ...inStore(world, hasStore)])]);
+}
+
+/** Whatever serves with the ID of the old cluster has to stop, even if no member list has it. */
+function checkStops({ world, host }: Run, { clusters: [old], running }: RebuildDecision): void {
+  const serving = world.hosts.filter((each) => each !== host && responds(host, each) && each.data!.clusterId === old!.clusterId);
+  const left = serving.find(({ name }) => !running.includes(name));
+  if (left !== undefined) world.fail(`the recovery on ${host.name} lets ${left.name} keep serving`);
 }
 
 /** The screen names the source. Only writes after it may be lost, and `--latest` means the newest backup as of now. */

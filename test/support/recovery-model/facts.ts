@@ -73,18 +73,20 @@ export function readSituation(world: World, viewer: Host, recorded: Recorded, ba
     backup !== undefined &&
     supersededBy(successions, backup.clusterId) !== clusterId &&
     (backup.clusterId !== clusterId || isBehind(backup));
+  const unlisted = world.initial.filter(({ name }) => members.every((seat) => seat.name !== name));
   const differs = data !== undefined && backup?.clusterId === data.clusterId && backup.history !== data.history;
   return {
     ...observed,
     stored: isUnexplained
       ? {
           ...describe(world, viewer, backup.clusterId, backup.members),
-          backupId: 'newest',
+          backupId: world.idOf(backup),
           revision: revisionOf(backup),
           isRestored: false,
         }
       : undefined,
     own: data && { revision: revisionOf(data), isIntact: true, differsFromBackup: differs ? 'its records differ' : undefined },
+    twins: describe(world, viewer, clusterId, unlisted).members.filter(({ state }) => state === 'responds'),
     reported,
     runsOnDeletedFiles: false,
     hasAlarm: false,

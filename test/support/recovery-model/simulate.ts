@@ -1,13 +1,19 @@
 /** One seeded story: disasters, operators who type any command on any host, and then an operator who follows the advice. */
+import { WardenError } from '../../../src/errors.ts';
+import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { bindingRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
+import { ManualOperator, settle } from './by-hand.ts';
 import { LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
+import { checkLosses, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
 import { type Data, type Host, isPublic, World } from './world.ts';
 
 const MOVES = 400;
 const ADVICE_ROUNDS = 400;
+/** Manual work can leave clusters that nothing relates to each other, so the advice need not unite them. */
+const MANUAL_ADVICE_ROUNDS = 40;
 const PLAIN: Command = { mode: 'recover', named: '', joinHost: '', lost: [], survivors: [] };
 
 interface Typed {
@@ -26,13 +32,31 @@ export function simulate(seed: number, outcomes: Map<string, number>): void {
   const story = new Story(new World(random, seats), outcomes);
   story.world.note(`seed ${seed}: ${seats.map(({ name, learner }) => `${name}${learner ? ' (learner)' : ''}`).join(', ')}`);
   const calm = 2 + random.below(40);
+  const worksByHand = story.world.chance(40);
   for (let move = 0; move < MOVES; move++) {
-    if (move < 12 ? story.world.chance(40) : random.below(calm * 3) === 0) story.causeFault();
+    if (worksByHand && story.world.chance(2)) story.workByHand();
+    else if (move < 12 ? story.world.chance(40) : random.below(calm * 3) === 0) story.causeFault();
     else if (story.world.chance(8)) story.typeSomething();
     else story.letTimePass();
     story.check();
   }
   if (story.world.isCovered) story.followAdvice();
+  if (story.world.isCovered) story.checkEnd();
+}
+
+function* replaceMember(world: World, host: Host, other: Host): Generator<void, void> {
+  world.note(`${host.name}# member replace`);
+  showAccount(world, other.data, onDisk(host));
+  try {
+    yield* addAndPromote({ world, host }, other);
+  } catch (error) {
+    if (!(error instanceof WardenError)) throw error;
+    world.note(`${host.name}: ${error.message}`);
+  }
+}
+
+function sourcesIn(text: string): string[] {
+  return [...[LATEST, OWN_DATA].filter((named) => text.includes(named)), ...(text.match(/backup-\d+/g) ?? [])];
 }
 
 class Story {
@@ -44,6 +68,7 @@ class Story {
   readonly #typed = new Map<Host, Command>();
   /** A message has advised `member replace` for these. */
   readonly #replaceable = new Set<Host>();
+  readonly #manual: ManualOperator;
   readonly #disks = new Set<Data>();
 
   constructor(world: World, outcomes: Map<string, number>) {
@@ -51,6 +76,29 @@ class Story {
     this.#outcomes = outcomes;
     this.#isHonest = world.chance(75);
     this.#write();
+    this.#manual = new ManualOperator(world);
+  }
+
+  workByHand(): void {
+    const action = this.#manual.act();
+    if (action === undefined) return;
+    this.#count(action);
+    this.#disks.clear();
+  }
+
+  #count(outcome: string): void {
+    this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1);
+  }
+
+  /** A story has a final cluster if all hosts that are left belong to one. */
+  checkEnd(): void {
+    const { world } = this;
+    const [final = []] = world.quorums();
+    const [leader] = final;
+    if (leader === undefined || world.hosts.some((host) => !host.isDead && !final.includes(host))) return;
+    if (!settle(world, leader)) return;
+    checkLosses(world, leader.data!);
+    this.#count(world.isManual ? 'final cluster after manual work' : 'final cluster');
   }
 
   causeFault(): void {
@@ -90,7 +138,7 @@ class Story {
       ({ journal, process, data }) => journal === undefined && process === undefined && data?.history === 0,
     );
     if (!isUntouched || others.length < 2) return;
-    kept.isStopped = true;
+    kept.isStopped = world.isTampered = true;
     const writes = Array.from({ length: world.random.below(2 * kept.data!.writes.length + 2) }, () => world.next());
     for (const host of others) {
       this.#wipe(host);
@@ -138,7 +186,7 @@ class Story {
         this.#advice = [...new Map(all.map((each) => [JSON.stringify([each.host.name, each.command]), each])).values()];
         if (text.includes('member replace')) this.#replaceable.add(host);
       },
-      count: (outcome) => void this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1),
+      count: (outcome) => this.#count(outcome),
     };
     host.process = runCommand(world, host, command, operator);
     this.#advance(host);
@@ -149,12 +197,12 @@ class Story {
     const spelled = Array.from(text.matchAll(/`etcd-warden recover([^`]*)`(?: on (n\d))?/g), ([, args = '', where]): Typed => {
       const joinHost = /--join (\S+)/.exec(args)?.[1] ?? '';
       const mode = args.includes('--undo') ? 'undo' : joinHost === '' ? 'recover' : 'join';
-      const named = [LATEST, OWN_DATA].find((each) => args.includes(each)) ?? '';
+      const named = sourcesIn(args)[0] ?? '';
       return { host: where === undefined ? host : this.world.host(where), command: { ...PLAIN, mode, joinHost, named } };
     });
     const added = [
       ...Array.from(text.matchAll(/add --lost ([\w,]*\w)/g), ([, names]) => ({ lost: [...command.lost, ...names!.split(',')] })),
-      ...[LATEST, OWN_DATA].flatMap((named) => (text.includes(named) && command.mode === 'recover' ? [{ named }] : [])),
+      ...(command.mode === 'recover' ? sourcesIn(text).map((named) => ({ named })) : []),
       ...(/same command|then again/.test(text) ? [{}] : []),
     ];
     return [...spelled, ...added.map((flags) => ({ host, command: { ...command, ...flags } }))];
@@ -173,15 +221,22 @@ class Story {
     if (world.chance(20)) this.#write();
   }
 
-  /** The daemon backs up only the cluster that continues the backups, or succeeds it. */
+  /** The daemon backs up the cluster that continues the backups. After a rollback or a manual restore, it opens a generation. */
   #write(): void {
     const { world } = this;
     for (const group of world.quorums()) {
-      world.commit(group, { writes: [...group[0]!.data!.writes, world.next()] });
+      const write = world.next();
+      world.commit(group, { writes: [...group[0]!.data!.writes, write] });
+      world.acknowledged.push(write);
+      world.note(`${group[0]!.name} acknowledges write ${write}`);
       const { data, reachesStore } = group[0]!;
       const last = world.store.backups.at(-1) ?? { clusterId: 'c0', history: 0 };
       const continues = last.clusterId === data!.clusterId && last.history === data!.history;
-      if (reachesStore && continues && world.chance(20)) world.store.backups.push({ ...data! });
+      const isNew =
+        data!.history > last.history &&
+        world.isManual &&
+        supersededBy(mergeSuccessions(world.store.records), data!.clusterId) === undefined;
+      if (reachesStore && (continues || isNew) && world.chance(20)) world.store.backups.push({ ...data! });
     }
   }
 
@@ -189,7 +244,7 @@ class Story {
     const { world } = this;
     for (const group of world.quorums()) world.commit(group);
     const writable = world.quorums().map(([first]) => first!.data!.clusterId);
-    if (writable.length > 1 && world.isCovered) world.fail(`two writable clusters: ${writable.join(' and ')}`);
+    if (writable.length > 1 && world.isCovered && !world.isManual) world.fail(`two writable clusters: ${writable.join(' and ')}`);
     const present = new Set(world.hosts.flatMap(({ data, aside }) => [...aside, ...(data === undefined ? [] : [data])]));
     if ([...this.#disks].some((data) => !present.has(data))) world.fail('data was deleted');
     for (const data of present) this.#disks.add(data);
@@ -205,8 +260,9 @@ class Story {
     const hasData = (): boolean =>
       world.store.backups.length > 0 || alive().some(({ data, journal }) => (data ?? journal?.old) !== undefined);
     const outsiders = (): Host[] =>
-      alive().filter((host) => world.quorumOf(host) === undefined || isUnfinished(bindingRunOf(host.journal)));
+      alive().filter((host) => world.quorums()[0]?.includes(host) !== true || isUnfinished(bindingRunOf(host.journal)));
     for (let round = 0; outsiders().length > 0 && hasData() && world.isCovered; round++) {
+      if (world.isManual && round === MANUAL_ADVICE_ROUNDS) return;
       if (round === ADVICE_ROUNDS) world.fail('the advice does not end in a healthy cluster');
       // The operator knows by now which hosts are needed.
       for (const host of world.hosts) host.onlyJoins = false;
@@ -218,9 +274,9 @@ class Story {
       const [other] = world.quorums()[0] ?? [];
       // The operator presses Ctrl-C first.
       if (world.chance(50)) world.kill(next.host);
-      if (other !== undefined && this.#replaceable.delete(next.host) && world.quorumOf(next.host) === undefined)
-        Object.assign(next.host, { journal: undefined, process: addAndPromote({ world, host: next.host }, other) });
-      else if (!declaresRunning) this.#type(next, true);
+      if (other !== undefined && this.#replaceable.delete(next.host) && world.quorumOf(next.host) === undefined) {
+        Object.assign(next.host, { journal: undefined, process: replaceMember(world, next.host, other) });
+      } else if (!declaresRunning) this.#type(next, true);
       for (let move = 0; move < 20 && world.hosts.some(({ process }) => process !== undefined); move++) {
         for (const host of world.hosts.filter(({ process }) => process !== undefined)) this.#advance(host);
         this.check();

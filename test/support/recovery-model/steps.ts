@@ -10,9 +10,11 @@ import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Target } from '../../../src/recover/decide/types.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
+import { onDisks, showAccount } from './screens.ts';
 import {
   clientUrlOf,
   type Data,
+  generationOf,
   type Host,
   isPublic,
   type ModelJournal,
@@ -90,7 +92,10 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     if (!isPublic(host)) yield* startWithoutRival(journal, run);
     record(journal, run);
   } else if (name === 'publish' && isStored) world.store.records.push(...journal.earlier, ...journal.successions);
-  else if (name === 'backup' && isStored) world.store.backups.push({ ...host.data! });
+  else if (name === 'backup' && isStored) {
+    world.store.backups.push({ ...host.data! });
+    world.store.accepted.add(generationOf(host.data!));
+  }
 }
 
 function record(journal: ModelRebuild, { world, host }: Run): void {
@@ -196,7 +201,8 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
     const isRelated = world.store.claims.some(
       (claim) => claim.successor === id && claim.predecessors.some((each) => superseded.includes(each)),
     );
-    if (isSeen || (reachedStore && other.reachedStore && isRelated))
+    // After a manual restore, a successor may be that of a cluster with another ID.
+    if ((isSeen && (isRelated || !world.isManual)) || (reachedStore && other.reachedStore && isRelated))
       world.fail(`${host.name} starts a successor, although it can see ${id}`);
     world.note(`nothing connects ${host.name} with ${id}`);
     world.isCovered = false;
@@ -228,6 +234,7 @@ function* runJoinStep(name: StepName, journal: Exclude<ModelJournal, ModelRebuil
     if (target.kind !== 'successor') continue;
     if (name === 'wait') return;
     if (world.quorumOf(there) === undefined) break;
+    showAccount(world, there.data, onDisks(host, journal.old, journal.successor));
     journal.successor = there.data!.clusterId;
     return yield* addAndPromote(run, there);
   }

@@ -63,7 +63,14 @@ export class World {
   readonly random: Random;
   readonly hosts: Host[];
   readonly initial: readonly Seat[];
-  readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[] };
+  readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
+  readonly acknowledged: number[] = [];
+  /** The revisions that screens have named as given up. */
+  readonly shown: { readonly data: Data; readonly after: number; readonly until: number }[] = [];
+  /** Something other than `recover` has begun a new history. */
+  isTampered = false;
+  /** An operator has worked by hand, which can delete data, and start a second cluster. */
+  isManual = false;
   /** The clusters that a recovery has started. */
   readonly successors = new Map<string, Successor>();
   /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
@@ -107,6 +114,10 @@ export class World {
 
   host(name: string): Host {
     return this.hosts.find((each) => each.name === name)!;
+  }
+
+  idOf(backup: Data): string {
+    return `backup-${this.store.backups.indexOf(backup)}`;
   }
 
   note(text: string): void {
@@ -159,6 +170,10 @@ export class World {
 }
 
 export class Violation extends Error {}
+
+export function generationOf({ clusterId, history }: Data): string {
+  return `${clusterId} ${history}`;
+}
 
 export function isPublic({ isUp, data, isHeld, isStopped, isPrivate }: Host): boolean {
   return isUp && data !== undefined && !isHeld && !isStopped && !isPrivate;

@@ -1,0 +1,133 @@
+/** What operators and hypervisors do between the runs of `recover`. */
+import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
+import { overruledBy, withWinner } from '../../../src/succession/verdict.ts';
+import { responds } from './facts.ts';
+import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
+import { replaceData, start } from './steps.ts';
+import { type Data, generationOf, type Host, type World } from './world.ts';
+
+/** With its default flags, etcdutl gives every cluster this ID. */
+const DEFAULT_CLUSTER_ID = 'cd';
+
+export class ManualOperator {
+  readonly #world: World;
+  readonly #vmSnapshot: ReadonlyMap<Host, Data | undefined>;
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#vmSnapshot = new Map(world.hosts.map((host) => [host, host.data && { ...host.data }]));
+  }
+
+  /** @returns the name of the action, if it was possible */
+  act(): string | undefined {
+    const world = this.#world;
+    const hosts = world.hosts.filter(({ isUp }) => isUp);
+    const host = world.pick(hosts);
+    if (host === undefined || hosts.some(({ process }) => process !== undefined)) return undefined;
+    const actions: Record<string, () => boolean> = {
+      'VM rollback': () => this.#rollBack(),
+      'etcdutl snapshot restore': () => this.#restoreSeparately(world.chance(70) ? hosts : [host]),
+      '--force-new-cluster': () => this.#forceNewCluster(host),
+      'restore --plan': () => this.#followPlan(hosts),
+      'accept-cluster': () => acceptCluster(world, host),
+    };
+    const name = world.pick(Object.keys(actions))!;
+    if (!actions[name]!()) return undefined;
+    world.note(`${host.name}: by hand, ${name}`);
+    world.isTampered = world.isManual = true;
+    return name;
+  }
+
+  #rollBack(): boolean {
+    const history = this.#world.next();
+    for (const [host, data] of this.#vmSnapshot) {
+      Object.assign(host, { journal: undefined, aside: [] });
+      startOn(this.#world, host, data && { ...data, history });
+    }
+    return true;
+  }
+
+  #restoreSeparately(hosts: readonly Host[]): boolean {
+    const backup = this.#world.pick(this.#world.store.backups);
+    if (backup === undefined) return false;
+    for (const host of hosts) startOn(this.#world, host, { ...this.#alone(host, backup), clusterId: DEFAULT_CLUSTER_ID, index: 1 });
+    return true;
+  }
+
+  #forceNewCluster(host: Host): boolean {
+    if (host.data === undefined) return false;
+    startOn(this.#world, host, this.#alone(host, host.data));
+    return true;
+  }
+
+  #alone({ name }: Host, data: Data): Data {
+    return { ...data, history: this.#world.next(), members: [{ name, learner: false }] };
+  }
+
+  /** The plan stops all members, and runs `restore --replace` on each host. */
+  #followPlan(hosts: readonly Host[]): boolean {
+    const world = this.#world;
+    const backup = world.pick(world.store.backups);
+    if (backup === undefined || hosts.some(({ reachesStore }) => !reachesStore)) return false;
+    const members = hosts.map(({ name }) => ({ name, learner: false }));
+    const restored = { ...backup, clusterId: `e${world.next()}`, history: world.next(), index: 1, members };
+    for (const host of hosts) {
+      host.isStopped = true;
+      showAccount(world, backup, [...onDisk(host), ...inStore(world, true)]);
+      replaceData(host, { ...restored });
+      start(host);
+    }
+    world.store.accepted.add(generationOf(restored));
+    return true;
+  }
+}
+
+function startOn(world: World, host: Host, data: Data | undefined): void {
+  // A journal knows the data that it has not moved yet only by its directory.
+  const { journal, data: replaced } = host;
+  if (journal?.mode === 'rebuild' && journal.source === replaced) Object.assign(journal, { source: data });
+  if (journal?.old !== undefined && journal.old === replaced) Object.assign(journal, { old: data });
+  Object.assign(host, { data, hasServed: false, onlyJoins: false });
+  if (replaced !== undefined) excuseDestroyed(world, replaced);
+  start(host);
+}
+
+/** Keeps the cluster of this host: with `--cluster-id` if it is superseded, else as a new generation. */
+function acceptCluster(world: World, host: Host): boolean {
+  const { data } = host;
+  if (data === undefined || !host.reachesStore || world.quorumOf(host) === undefined) return false;
+  const responding = world.hosts.filter((each) => responds(host, each));
+  const records = mergeSuccessions([...world.store.records, ...responding.flatMap((each) => each.data!.records)]);
+  if (supersededBy(records, data.clusterId) === undefined) {
+    if (world.store.accepted.has(generationOf(data))) return false;
+    showAccount(world, data, inStore(world, true));
+    world.store.accepted.add(generationOf(data));
+    return true;
+  }
+  const chosen = withWinner(records, data.clusterId, new Date(0));
+  if (supersededBy(chosen, data.clusterId) !== undefined) return false;
+  const losers = overruledBy(data.clusterId, { records, running: responding.map((each) => each.data!.clusterId) });
+  const sideOf = (clusterId: string): Seen => {
+    const member = responding.find((each) => each.data!.clusterId === clusterId);
+    return member === undefined ? silentCluster(world, clusterId) : atAddress(world, host, member.name);
+  };
+  const backups = losers.flatMap((id) => world.store.backups.findLast(({ clusterId }) => clusterId === id) ?? []);
+  showAccount(world, data, [...losers.map(sideOf), ...inStore(world, true, backups)]);
+  world.store.records.push(...chosen);
+  for (const [id, successor] of world.successors) successor.isEnded ||= losers.includes(id);
+  return true;
+}
+
+/**
+ * An operator ends the night with `doctor`, and keeps the cluster that runs.
+ * @returns false if `doctor` still reports it as superseded
+ */
+export function settle(world: World, host: Host): boolean {
+  const data = host.data!;
+  const isSuperseded = supersededBy(mergeSuccessions([...world.store.records, ...data.records]), data.clusterId) !== undefined;
+  world.note(`${host.name}# ${isSuperseded ? 'accept-cluster --cluster-id; ' : ''}doctor`);
+  if (isSuperseded && !acceptCluster(world, host)) return false;
+  // Without a rollback or manual work, the screens of `recover` must be enough.
+  if (world.isTampered) showAccount(world, data, inStore(world, true));
+  return true;
+}
