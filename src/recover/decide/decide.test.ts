@@ -1,123 +1,26 @@
 import { describe, expect, test } from 'vitest';
-import type { Succession } from '../../format/succession.ts';
-import { decide } from './decide.ts';
+import {
+  ALL_UP,
+  claimOf,
+  clusterOf,
+  decideOn,
+  type Given,
+  joinRun,
+  LOST_TWO,
+  observed,
+  outcomeOf,
+  OWN,
+  QUORUM,
+  rebuildRun,
+  situation,
+  type State,
+  succession,
+  UNCHANGED,
+  without,
+} from '../../../test/support/recovery-facts.ts';
 import { evaluateOthers, findSecondQuorum } from './gates.ts';
 import { joinOrder, rebuildOrder, undoOrder } from './order.ts';
-import type { Command, Facts, Observation, OldCluster, OldMember, PastJoin, PastRebuild, Read, SituationFacts } from './types.ts';
-
-type State = OldMember['state'];
-
-function clusterOf(states: readonly State[], clusterId = 'c1'): OldCluster {
-  const members = states.map((state, index) => {
-    const host = `10.0.0.${index + 1}`;
-    return {
-      id: `a${index + 1}`,
-      name: `n${index + 1}`,
-      peerUrls: [`https://${host}:2380`],
-      clientUrls: [`https://${host}:2379`],
-      learner: false,
-      state,
-    };
-  });
-  return { clusterId, members };
-}
-
-function observed(states: readonly State[], more: Partial<Observation> = {}): Observation {
-  return { clusters: [clusterOf(states)], reads: [], running: [], successions: [], claims: [], ...more };
-}
-
-const OWN = { revision: 10n, isIntact: true, differsFromBackup: undefined };
-
-function situation(states: readonly State[], more: Partial<SituationFacts> = {}): SituationFacts {
-  return { ...observed(states), stored: undefined, own: OWN, reported: 10n, runsOnDeletedFiles: false, hasAlarm: false, ...more };
-}
-
-function succession(more: Partial<Succession> = {}): Succession {
-  const source = { kind: 'disk', revision: '10' };
-  return {
-    schema: 1,
-    id: '1',
-    cluster: 'main',
-    predecessor: 'c1',
-    successor: 'b2',
-    time: 'noon',
-    host: 'n2',
-    source,
-    revision: '10',
-    members: [],
-    lost: [],
-    voters: 3,
-    ...more,
-  };
-}
-
-const claimOf = (successor: string, isLive = false) => ({
-  schema: 1,
-  successor,
-  predecessors: ['c1'],
-  serial: 1,
-  time: 'noon',
-  clientUrl: 'https://10.0.0.2:2379',
-  isLive,
-});
-
-function rebuildRun(more: Partial<PastRebuild> = {}, rebuild: Partial<PastRebuild['rebuild']> = {}): PastRebuild {
-  const confirmed = { named: '', hadQuorum: false, clusters: [clusterOf(LOST_TWO)], lost: ['n2', 'n3'], running: [], ...rebuild };
-  return {
-    mode: 'rebuild',
-    state: 'running',
-    done: ['stop-others', 'stop-etcd'],
-    wasStopped: true,
-    successor: 'a1',
-    rebuild: confirmed,
-    ...more,
-  };
-}
-
-function joinRun(more: Partial<PastJoin> = {}): PastJoin {
-  const joining = { host: 'n2', endpoint: 'https://10.0.0.2:2379' };
-  return { mode: 'join', state: 'finished', done: ['stop-etcd', 'wait', 'join'], wasStopped: true, successor: 'b2', joining, ...more };
-}
-
-const LOST_TWO: State[] = ['self', 'unknown', 'unknown'];
-const ALL_UP: State[] = ['self', 'responds', 'responds'];
-const QUORUM: Read[] = [{ member: 'n2', outcome: 'ok' }];
-const UNCHANGED = { done: [], wasStopped: false };
-
-interface Given extends Partial<Omit<Facts, 'command' | 'host'>> {
-  readonly command?: Partial<Command>;
-  readonly host?: Partial<Facts['host']>;
-}
-
-function decideOn({ command, host, ...more }: Given) {
-  return decide({
-    command: { mode: 'recover', named: '', joinHost: '', lost: [], survivors: [], ...command },
-    host: {
-      name: 'n1',
-      dataDir: '/data',
-      hasData: true,
-      clusterId: 'c1',
-      isStarted: true,
-      forcesNewCluster: false,
-      controlPlane: undefined,
-      hasLostOldData: false,
-      hasStores: true,
-      backedUp: [],
-      ...host,
-    },
-    journal: undefined,
-    history: { differs: undefined },
-    writes: { writing: undefined },
-    diagnosis: { fault: undefined },
-    source: { clusterId: 'c1', members: [] },
-    ...more,
-  });
-}
-
-function outcomeOf(given: Given): string {
-  const decision = decideOn(given);
-  return decision.action === 'refuse' ? decision.rule : decision.action;
-}
+import type { Observation, Read } from './types.ts';
 
 describe('a new run', () => {
   const unread = (member: string): Read => ({ member, outcome: 'unknown', reason: 'the certificate has expired' });
