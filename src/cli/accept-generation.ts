@@ -2,6 +2,7 @@
 import { detectNewHistory, type NewHistory } from '../backup/take/running-cluster.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
 import { announcedRestore, currentGeneration } from '../catalog/history/generations.ts';
+import { readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog, Generation } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -10,11 +11,15 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
+import type { LossAccount } from '../loss/types.ts';
 import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData } from '../restore/loss/acceptance.ts';
+import { withStores } from '../store/stores.ts';
+import { withTimeout } from '../util/timeouts.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult, signedFactContext } from './facts.ts';
 import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
+import { lostText, showBeforeActing } from './output/loss.ts';
 import { withCatalog } from './selection.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
@@ -115,6 +120,25 @@ async function acceptStored(invocation: AcceptInvocation, subject: Subject, runn
   return acceptWith(invocation, { ...jsonOf(subject), loss }, async (json) =>
     factResult(json, summary, await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster))),
   );
+}
+
+/**
+ * Shows what the flag `--accept-cluster` gives up. It never prevents the backup, which reports its own failures.
+ * @returns undefined if the cluster or the stores cannot be read
+ */
+export async function showLossOfFlag(invocation: Invocation, settings: ClusterConfig): Promise<LossAccount | undefined> {
+  const { config, logger } = invocation.context;
+  const read = (signal: AbortSignal): Promise<LossAccount> =>
+    withStores(config, settings.backup.stores, logger, async (stores) => {
+      const context = { ...invocation.context, signal };
+      const access = accessOf(settings);
+      const catalog = await readTrustedCatalog(stores, settings.name, context);
+      const view = await probeCluster(access, { signal, logger });
+      return withStoredData({ stores, catalog, settings }, context, (stored) => readRunningLoss(stored, view, access, signal));
+    });
+  const loss = await withTimeout(PROBE_TIMEOUT_MS, invocation.context.signal, read).catch(() => undefined);
+  if (loss !== undefined && loss.verdict !== 'none' && !invocation.json) showBeforeActing(invocation, lostText(loss), loss);
+  return loss;
 }
 
 function alreadyAccepted(subject: Subject, probeFailure: Error | undefined): CommandResult {

@@ -30,7 +30,7 @@ async function readSaved(host: Host, output: string, key: string): Promise<strin
 async function advisedRecovery(host: Host, store: string, id: string): Promise<string[]> {
   const { code, stdout } = await warden(host, ['doctor', '--from', store], options);
   const steps = stdout.slice(stdout.indexOf('what to do next'));
-  expect(code).toBe(1);
+  expect(code).toBe(15);
   expect(steps).toMatch(new RegExp(`recover ${id}.*accept-cluster`, 's'));
   const [, args = ''] = new RegExp(`^ +etcd-warden recover (${id}.*)$`, 'm').exec(steps.replaceAll('\\\n', '')) ?? [];
   return args.split(/ +/);

@@ -4,6 +4,7 @@ import { advise, nextSteps } from '../../doctor/advice.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
 import { emptyView } from '../../doctor/unreachable-cluster.ts';
 import type { Finding } from '../../doctor/types.ts';
+import { isEligible } from '../../restore/choose-backup.ts';
 import type { Step } from '../../step.ts';
 import type { StatusFacts } from './gather.ts';
 
@@ -23,6 +24,7 @@ export async function adviseStatus(
   const facts = await collectAdviceFacts({ cluster, view, context, maintenance: getMaintenance }, findings, {
     recorded: listed?.facts.disagreement,
     unreachable: isUnexplained ? etcd.error : undefined,
+    newestBackup: listed?.catalog.backups.findLast(isEligible)?.id,
     ...newest,
   });
   const advised = advise(findings, facts);

@@ -16,7 +16,6 @@ import {
   type State,
   succession,
   UNCHANGED,
-  without,
 } from '../../../test/support/recovery-facts.ts';
 import { evaluateOthers, findSecondQuorum } from './gates.ts';
 import { joinOrder, rebuildOrder, undoOrder } from './order.ts';

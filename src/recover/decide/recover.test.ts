@@ -17,7 +17,6 @@ import {
   type State,
   succession,
   UNCHANGED,
-  without,
 } from '../../../test/support/recovery-facts.ts';
 import type { Read, StoredCluster } from './types.ts';
 
@@ -47,6 +46,12 @@ test.each<[string, Given]>([
   ['writes', { journal: rebuildRun(), superseded: observed(LOST_TWO) }],
 ])('no plan is made without the fact %s', (fact, given) => {
   expect(decideOn({ ...given, [fact]: undefined })).toEqual({ action: 'gather', fact });
+});
+
+test('another cluster at an old address does not count as a member that serves', () => {
+  const running = [...runningOnN2('c1'), { clusterId: 'e5', endpoint: 'https://10.0.0.3:2379', isIdentified: true }];
+  const unclear = situation(['self', 'listens', 'replaced'], { reads: UNREAD, running });
+  expect(decideOn({ situation: unclear })).toMatchObject(advising('To rebuild the cluster anyway'));
 });
 
 describe('beside a quorum', () => {

@@ -12,7 +12,6 @@ import {
   type State,
   succession,
   withLearner,
-  without,
 } from '../../../test/support/recovery-facts.ts';
 import type { Read } from './types.ts';
 

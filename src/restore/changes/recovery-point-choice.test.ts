@@ -170,7 +170,7 @@ describe('choosing the point in time', () => {
   });
 
   test('a time that the stored change log has not reached yet is a shortfall, and one within it is none', async () => {
-    record(Number(ten!.manifest.revision) + 1, Number(ten!.manifest.revision) + 3, '10:01:00.000');
+    record(Number(ten!.revision) + 1, Number(ten!.revision) + 3, '10:01:00.000');
     const { shortfall, notes } = await choose({ at: '2026-11-22T10:03:13' });
     expect(shortfall).toContain('ENDS EARLY, at 2026-11-22T10:03:00.000Z, 13s before');
     expect(notes).toContain(shortfall);

@@ -95,7 +95,7 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
 
   // The newest backup is of the cluster that was rolled back. Only the earlier change log has the lost writes.
   const doctor = await warden('doctor', '--endpoints', member!.endpoint, ...from);
-  expect(doctor).toMatchObject({ code: 1, stdout: expect.stringMatching(/etcd-warden (recover|restore) \S+ --revision 50/) });
+  expect(doctor).toMatchObject({ code: 15, stdout: expect.stringMatching(/etcd-warden (recover|restore) \S+ --revision 50/) });
   const accepted = await warden('accept-cluster', '--endpoints', member!.endpoint, '--json', ...from);
   expect(JSON.parse(accepted.stdout)).toMatchObject({ loss: { verdict: 'lost', givenUp: [{ kind: 'changes', until: '50' }] } });
 });

@@ -38,11 +38,12 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
   for (let count = 0; count < 12; count++) await cluster.etcdctl(['put', 'other', 'value']);
 
   const doctor = await runInProcess(['doctor', ...both]);
-  expect(doctor.code).toBe(1);
+  expect(doctor.code).toBe(15);
   expect(doctor.stdout).toMatch(new RegExp(`what to do next.*etcd-warden (recover|restore) ${id}.*accept-cluster`, 's'));
   expect(await lossOf('accept-cluster', '--dry-run', ...both)).toMatchObject({ verdict: 'lost', givenUp: [{ kind: 'backup', name: id }] });
   expect(await runInProcess(['accept-cluster', ...both])).toMatchObject({ code: 0, stderr: expect.stringMatching(`^lost .*${id}`) });
   expect((await runInProcess(['doctor', '--json', ...both])).stdout).not.toContain('writes-left-behind');
+  expect(await lossOf('backup', '--accept-cluster', '--endpoints', member.endpoint, '--to', store)).toMatchObject({ verdict: 'lost' });
 });
 
 test.concurrent('a restore over newer data names its revisions, and the moved data can be exported under any name', async () => {

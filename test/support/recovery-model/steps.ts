@@ -76,6 +76,8 @@ export function start(host: Host): void {
 function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work {
   const { world, host } = run;
   const isStored = run.hasStore && host.reachesStore;
+  if (['check', 'start-etcd', 'record'].includes(name) && host.data?.clusterId !== journal.successor)
+    throw new WardenError('verification-failed', 'etcd serves other data', { hint: 'run `etcd-warden recover --undo`' });
   if (name === 'stop-others') yield* waitForOthers(journal, journal.rebuild.running, run);
   else if (name === 'restore') {
     const clusterId = (journal.successor ??= `${(world.random.below(15) + 1).toString(16)}a${world.next()}`);

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
+import type { LossAccount } from '../../../loss/types.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
@@ -84,6 +85,8 @@ export const definition = defineCommand({
       const store = loaded.config.stores[name];
       return store?.type === 'local' && !existsSync(store.path);
     });
+    const accepts = invocation.options.acceptCluster === true;
+    const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster) : undefined;
     const { result, prune, maxAgeMs } = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
       const { aborted, reason } = context.signal;
       await reportFailure(asError(aborted ? reason : error));
@@ -101,7 +104,7 @@ export const definition = defineCommand({
       const error = await sendHeartbeat(heartbeatUrl, context.signal);
       if (error !== undefined) printNote(output, `the heartbeat failed: ${error.message}`);
     }
-    return backupCommandResult(result, prune, newStores, invocation);
+    return backupCommandResult({ ...result, loss }, prune, newStores, invocation);
   },
 });
 
@@ -130,7 +133,7 @@ export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, pr
 
 /** @param newStores stores whose directory did not exist, which may indicate a mistyped path */
 function backupCommandResult(
-  result: BackupResult,
+  result: BackupResult & { readonly loss: LossAccount | undefined },
   prune: PruneResult | Error | undefined,
   newStores: readonly string[],
   { options }: BackupInvocation,
