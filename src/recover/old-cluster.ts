@@ -91,6 +91,13 @@ export class AddressProbe {
     return found.find((each) => each !== undefined);
   }
 
+  /** Hosts that were restored with etcdutl's defaults all have one member ID. Only the local address is certainly this member. */
+  async withoutNamesakes(sightings: readonly Sighting[]): Promise<Sighting[]> {
+    const own = await this.#sightings.get(this.#member.localUrl);
+    const hasOwnIds = ({ clusterId, memberId }: Sighting): boolean => clusterId === own?.clusterId && memberId === own.memberId;
+    return sightings.filter((each) => each === own || own?.status === undefined || !hasOwnIds(each));
+  }
+
   /** Returns the records that any responding cluster has. */
   async successions(): Promise<Succession[]> {
     return mergeSuccessions((await this.sight([])).flatMap(({ records = [] }) => records));
@@ -140,7 +147,8 @@ export class AddressProbe {
 
   /** Returns the access to the members of this cluster that respond. */
   async accessTo(clusterId: string | undefined): Promise<ClusterAccess | undefined> {
-    const endpoints = (await this.sight([])).flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
+    const sightings = await this.withoutNamesakes(await this.sight([]));
+    const endpoints = sightings.flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
     return endpoints.length === 0 ? undefined : accessThrough(this.#access, [...new Set(endpoints)]);
   }
 

@@ -52,7 +52,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
   ]);
   const seen = await probe.sight([...inBackup, ...configured]);
   const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
-  const running = await chooseCluster(member, seen, { probe, successions });
+  const running = await chooseCluster(member, await probe.withoutNamesakes(seen), { probe, successions });
   const clusterId = running?.clusterId ?? member.identity?.clusterId ?? backup?.manifest.clusterId;
   const fallback = clusterId === backup?.manifest.clusterId && inBackup.length > 0 ? inBackup : configured;
   const current = await probe.describe(clusterId, [running?.members ?? [], onDisk].find(({ length }) => length > 0) ?? fallback);

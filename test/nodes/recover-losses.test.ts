@@ -58,7 +58,8 @@ test('hosts that were restored separately are stopped and joined, and their writ
     recover(a, join, options),
     recover(b, join, { ...options, crashAt: 'recover-join' }),
   ]);
-  expect(screen).toMatch(/lost the writes that only s1 .* the writes that only s2 /);
+  expect(screen.match(/(?<=the writes that only )s\d/g)).toEqual(['s1', 's2']);
+  expect(joined).toMatch(/has a quorum s1 \S+ this host/);
   expect(await readSaved(a, joined, 's1')).toContain('precious');
 
   // This is what an attempt leaves whose learner could not start.

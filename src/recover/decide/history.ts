@@ -44,12 +44,13 @@ export function findContradictedBackup(
 }
 
 /** Each of these clusters has a quorum of its own, and only an operator knows whose writes matter. */
-export function findTwins({ twins = [] }: SituationFacts, { name, dataDir }: HostFacts): Refusal | undefined {
+export function findTwins({ twins = [] }: SituationFacts, host: HostFacts): Refusal | undefined {
+  const { name, dataDir } = host;
   if (twins.length === 0) return undefined;
   return new Refusal(
     'other-history',
     `etcd runs separately on ${twins.map(locationOf).join(', ')}, with the cluster ID of ${name}: members were restored on their own, or started with --force-new-cluster`,
-    `on the host whose data you keep, add ${command('--from-data-dir', dataDir)}. It shows what the others lose, and waits until they have stopped`,
+    `on the host whose data you keep, add ${command('--from-data-dir', dataDir)}. It shows what the others lose, and waits until they have stopped. If the others are still one cluster, and are right, ${toReplace(host)} with their --endpoints`,
   );
 }
 

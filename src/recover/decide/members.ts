@@ -26,7 +26,9 @@ export function locationOf({ name, peerUrls }: Pick<OldMember, 'name' | 'peerUrl
 /** Returns the members of all clusters apart from this host's. Of several at one address, the first counts. */
 export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
   const others = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
-  return others.filter((member) => others.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === member);
+  return others.filter(
+    (member, index) => others.findIndex(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === index,
+  );
 }
 
 export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: Extract<Read, { outcome: 'unknown' }> };
