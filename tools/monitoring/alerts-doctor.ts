@@ -63,14 +63,14 @@ const METRIC_ALERTS: readonly Alert[] = [
   },
 ];
 
-/** The daemon can report these findings. The others require `--upgrade` or an object in a store. */
+/** The daemon can report these findings. The others require `--upgrade`, or a manual run that tests the stores. */
 const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   ...keysOf(LEADERSHIP_FINDINGS),
   ...keysOf(MEMBER_FINDINGS),
   ...keysOf(RECOVERY_FINDINGS),
   ...keysOf(QUOTA_FINDINGS),
   ...keysOf(CERTIFICATE_FINDINGS),
-  ...keysOf(BACKUP_FINDINGS).filter((code) => code !== 'store-refuses'),
+  ...keysOf(BACKUP_FINDINGS).filter((code) => code !== 'store-refuses' && code !== 'writes-left-behind'),
   // Other causes on a host accompany a member that is down, which has its alert.
   'recovery-unfinished',
   'release-loses-data',

@@ -144,7 +144,8 @@ async function examineEtcd({ cluster, view, host, maintenance, listing }: Respon
   }
   const leaderChanges = await readLeaderChanges(context.config.stateDir, cluster.name, context.now().getTime());
   const catalog = listing.kind === 'listed' ? listing.catalog : undefined;
-  const state = await assessStored(cluster, view, catalog, context);
+  const changes = listing.kind === 'listed' ? listing.changes : undefined;
+  const state = await assessStored(cluster, view, catalog, context, () => Promise.resolve(changes?.segments ?? []));
   const findings = evaluateSuccession(state, cluster.backup.stores.length > 0);
   return { kind: 'probed', view, report: reportCluster(view, maintenance, leaderChanges), succession: { state, findings } };
 }
