@@ -56,12 +56,17 @@ export async function perform<Journal extends SavedJournal>(
  * Adds the command that saves the writes which only the moved data has. It is no note of a step, because a resume skips
  * the steps that are done.
  */
-export function withSaveCommand(outcome: ProcedureOutcome, { givenUp }: LossAccount, moved: DataPaths | undefined): ProcedureOutcome {
+export function withSaveCommand(
+  outcome: ProcedureOutcome,
+  { givenUp }: LossAccount,
+  moved: DataPaths | undefined,
+  keptData = 'the recovered data',
+): ProcedureOutcome {
   // Without a revision, the data cannot be read.
   const onDisk = givenUp.find(({ kind, until }) => kind === 'disk' && until !== null);
   if (onDisk === undefined || moved === undefined) return outcome;
   const walFlag = moved.walDir === undefined ? [] : ['--from-wal-dir', moved.walDir];
   const save = command('etcd-warden', 'export', moved.dataDir, 'old.db', ...walFlag);
-  const found = `the data that was moved aside ${onDisk.certainty === 'lost' ? 'has' : 'may have'} writes that the recovered data lacks`;
+  const found = `the data that was moved aside ${onDisk.certainty === 'lost' ? 'has' : 'may have'} writes that ${keptData} lacks`;
   return { ...outcome, warnings: [...outcome.warnings, `${found}. \`${save}\` saves it for \`diff\` and \`get --put\``] };
 }

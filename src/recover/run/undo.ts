@@ -39,7 +39,7 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
       journal.state = 'undoing';
       journal.owesStores = false;
       const outcome = await perform(host, journal, steps, loss);
-      return withSaveCommand(outcome, loss, await locateUndoneData(journal));
+      return withSaveCommand(outcome, loss, await locateUndoneData(journal), 'the old data');
     },
   };
 }
