@@ -212,11 +212,12 @@ describe('the backup schedule', () => {
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(5 * MINUTE);
     expect(logged('standby: another daemon takes the backups')).toBe(true);
-    expect(jobs.kinds()).toEqual(['survey']);
+    const asStandby = jobs.kinds();
+    expect(new Set(asStandby)).toEqual(new Set(['survey']));
     expect(await metric('etcd_warden_leader')).toBe(0);
     lead({ role: 'leader' });
     await clock.advance(1000);
-    expect(jobs.kinds().slice(1, 2)).toEqual(['survey']);
+    expect(jobs.kinds()[asStandby.length]).toBe('survey');
     expect(slotsOf(jobs)).toEqual(['12:00']);
     expect(await metric('etcd_warden_leader')).toBe(1);
   });

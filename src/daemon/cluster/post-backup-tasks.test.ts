@@ -111,6 +111,18 @@ describe('post-backup tasks', () => {
     }
   });
 
+  test("find the active daemon's first backup within a minute on a standby, and then slow down", async () => {
+    let stored = inventoryResult();
+    const { clock, jobs, runner, lead } = await run({ elected: false, answer: (job) => (job.kind === 'survey' ? stored : undefined) });
+    lead({ role: 'standby', leader: 'other host' });
+    await clock.advance(1_000);
+    stored = inventoryResult(clock.now());
+    await clock.advance(MINUTE);
+    expect(runner.status().newestComplete).toBeDefined();
+    await clock.advance(5 * MINUTE);
+    expect(jobs.kinds()).toEqual(['survey', 'survey']);
+  });
+
   test('upload the changes that this daemon recorded before another daemon was elected', async () => {
     let waiting = 1;
     const { clock, jobs, lead } = await run({

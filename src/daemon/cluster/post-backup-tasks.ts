@@ -35,6 +35,8 @@ const MISSING_STORE_INTERVAL_MS = 60_000;
 const UNREACHABLE_STORE_INTERVAL_MS = 5 * 60_000;
 /** How many inventories a standby takes per `maxAge`, so that the active daemon's backups do not appear too old. */
 const STANDBY_INVENTORIES_PER_MAX_AGE = 4;
+/** A standby without a recent backup is unready until it has listed the next backup of the active daemon. */
+const UNREADY_STANDBY_INTERVAL_MS = 60_000;
 const MIN_INTERVAL_MS = 10_000;
 /** The first backup waits at most this long for the first inventory, even if a store hangs. */
 const INVENTORY_WAIT_MS = 60_000;
@@ -202,7 +204,11 @@ export class PostBackupTasks {
     const isUnreachable = this.#stored.inventory?.stores.some(({ error }) => error !== undefined) === true;
     const intervalMs = isUnreachable ? UNREACHABLE_STORE_INTERVAL_MS : INTERVAL_MS;
     if (isActive(this.#context.leadership())) return intervalMs;
-    return Math.min(intervalMs, Math.max(MIN_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
+    const { maxAgeMs } = this.#config.backup;
+    const { newest } = this.#stored;
+    const hasRecentBackup = newest !== undefined && this.#context.clock.now() - newest.timeMs <= maxAgeMs;
+    const limitMs = hasRecentBackup || isUnreachable ? intervalMs : UNREADY_STANDBY_INTERVAL_MS;
+    return Math.min(limitMs, Math.max(MIN_INTERVAL_MS, maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
   }
 
   /** Whether the proof window has opened since the last run while backups are waiting for a proof. */
