@@ -37,6 +37,10 @@ export async function dropPackets(ports: readonly number[]): Promise<DeadHost> {
   };
 }
 
+export function dropPacketsFor(urls: readonly string[]): Promise<DeadHost> {
+  return dropPackets(urls.map((url) => Number(new URL(url).port)));
+}
+
 /** The connection stays in the queue after it is closed. */
 async function enqueueConnection(port: number): Promise<void> {
   const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
@@ -47,7 +51,7 @@ async function enqueueConnection(port: number): Promise<void> {
 /** Kills a member that has no proxies, and drops the packets for its ports. Unlike a power cut, this closes its open connections. */
 export async function powerOff(member: Member): Promise<DeadHost> {
   await member.kill();
-  return dropPackets([member.direct, member.peer, member.metrics].map((url) => Number(new URL(url).port)));
+  return dropPacketsFor([member.direct, member.peer, member.metrics]);
 }
 
 async function killProcess(member: Member): Promise<DeadHost> {

@@ -1,6 +1,7 @@
 import { get } from 'node:http';
 import { env } from 'node:process';
 import { pauseProcess, IN_TEST, startProcess, until, type Running } from '../processes.ts';
+import { type DeadHost, dropPacketsFor } from './dead-host.ts';
 import { connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
 import { integer, messages, text, type Message } from './protobuf.ts';
 
@@ -76,11 +77,15 @@ export const NO_RECONFIG_CHECK = '--strict-reconfig-check=false';
 /** In tests, many members share two cores. Spinning Go threads would use a third of an idle member's CPU time. */
 const ONE_THREAD = IN_TEST ? { GOMAXPROCS: '1' } : {};
 
+/** With this, any test that kills a member meets a host that drops packets (docs/development.md). */
+const KILL_POWERS_OFF = env['ETCD_WARDEN_POWER_OFF'] === '1';
+
 /** Starts the process and returns immediately. */
 export function startMember(settings: MemberSettings): Member {
   const { name, endpoint, peer, listen, metrics, dataDir } = settings;
   let flags = settings.flags;
   let process = start();
+  let deadHost: DeadHost | undefined;
   let rpc: { token: TokenSource | undefined; rpc: Rpc } | undefined;
 
   function start(): Running {
@@ -112,6 +117,7 @@ export function startMember(settings: MemberSettings): Member {
     // A paused process does not handle SIGTERM until it is resumed.
     if (signal === 'SIGTERM') process.kill('SIGCONT');
     if (signal === 'SIGKILL' || signal === 'SIGTERM') await process.exited;
+    if (signal === 'SIGKILL' && KILL_POWERS_OFF) deadHost ??= await dropPacketsFor([listen.client, listen.peer, metrics]);
   }
 
   return {
@@ -135,6 +141,8 @@ export function startMember(settings: MemberSettings): Member {
     async restart({ flags: newFlags, wait = true } = {}) {
       if (process.result() === undefined) await kill('SIGTERM');
       if (newFlags !== undefined) flags = newFlags;
+      await deadHost?.powerOn();
+      deadHost = undefined;
       process = start();
       if (wait) await this.waitHealthy();
     },
