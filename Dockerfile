@@ -1,5 +1,11 @@
 # The image has no development dependencies, and runs as a non-root user. Its only tool is a static busybox, which drills need.
-FROM node:24-trixie-slim AS build
+
+# Set these with --build-arg to use a mirror, or to pin digests (docs/install.md).
+ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
+ARG TOOLS_IMAGE=docker.io/library/debian:trixie-slim
+ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian13:nonroot
+
+FROM ${BUILD_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 COPY tools/node tools/node
@@ -12,21 +18,23 @@ COPY LICENSE ./
 RUN node tools/package/program.ts program
 COPY bin program/bin
 COPY config program/config
-COPY LICENSE program/
+COPY LICENSE deploy/helm/etcd-warden/files/keep-running.cjs program/
 # bin/etcd-warden starts with /usr/bin/env, which the image lacks. This script is the command for `kubectl exec`.
 RUN printf '#!/bin/sh\nexec /nodejs/bin/node /app/bin/etcd-warden "$@"\n' > etcd-warden && chmod 755 etcd-warden
+# The image's user must be able to read the files, whatever the umask of the checkout was.
+RUN chmod -R a+rX program && chmod 755 tools/package/etcd-warden-sidecar
 
-FROM debian:trixie-slim AS tools
+FROM ${TOOLS_IMAGE} AS tools
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static
 
-FROM gcr.io/distroless/nodejs24-debian13:nonroot
+FROM ${RUNTIME_IMAGE}
 # A drill starts its etcd through a shell. On Kubernetes, busybox also copies the etcd binary out of the etcd image, which has no tools.
 COPY --from=tools /usr/bin/busybox /bin/sh
 COPY --from=tools /usr/bin/busybox /bin/busybox
 COPY --from=tools /usr/share/doc/busybox-static/copyright /usr/share/doc/busybox-static/copyright
 WORKDIR /app
 COPY --from=build /build/program .
-COPY --from=build /build/etcd-warden /usr/local/bin/etcd-warden
+COPY --from=build /build/etcd-warden /build/tools/package/etcd-warden-sidecar /usr/local/bin/
 LABEL org.opencontainers.image.title="etcd-warden" \
       org.opencontainers.image.description="Keeps etcd clusters backed up, restorable and within their quota" \
       org.opencontainers.image.licenses="Apache-2.0"

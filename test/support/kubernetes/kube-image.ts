@@ -87,10 +87,15 @@ interface BuildOptions {
 export async function buildImage({ context = CONTEXT, modules }: BuildOptions = {}): Promise<Image> {
   const top = temporaryDirectory('image', tmpdir());
   const stages = new Map<string, Stage>();
+  const buildArgs = new Map<string, string>();
   let stage: Stage | undefined;
   for (const [instruction, rest] of instructionsOf(readFileSync(join(context, 'Dockerfile'), 'utf8'))) {
-    if (instruction === 'FROM') {
-      const [, base = '', name = 'final'] = /^(\S+)(?: AS (\S+))?$/i.exec(rest) ?? [];
+    if (instruction === 'ARG') {
+      const [name, value = ''] = rest.split('=');
+      buildArgs.set(`\${${name}}`, value);
+    } else if (instruction === 'FROM') {
+      const [, given = '', name = 'final'] = /^(\S+)(?: AS (\S+))?$/i.exec(rest) ?? [];
+      const base = (buildArgs.get(given) ?? given).replace('docker.io/library/', '');
       stage = { root: join(top, name), workdir: '/', user: '0:0', env: {}, lists: {} };
       mkdirSync(stage.root);
       if (base.startsWith('gcr.io/distroless/nodejs')) addNode(stage.root);

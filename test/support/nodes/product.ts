@@ -11,7 +11,7 @@ import { writeImage } from './images.ts';
 import { SHARED, type Network } from './network.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
-const IMAGE_INPUTS = ['Dockerfile', 'package.json', 'package-lock.json', 'bin', 'config', 'src', 'tools/package'];
+const IMAGE_INPUTS = ['Dockerfile', 'package.json', 'package-lock.json', 'bin', 'config', 'src', 'tools/package', 'deploy'];
 
 /** The paths are those that hosts see. */
 export interface Release {
