@@ -43,7 +43,7 @@ jobs:
       - name: Build the packages
         run: |
           sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends qemu-user-static libstdc++6-arm64-cross
+          sudo apt-get install --yes --no-install-recommends rpm qemu-user-static libstdc++6-arm64-cross
           npm run package
 
       - name: Build the chart

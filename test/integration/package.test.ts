@@ -1,4 +1,4 @@
-// @programs etcd-3.6 openssh
+// @programs etcd-3.6 openssh rpm rpmbuild
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -177,7 +177,7 @@ describe('a release', () => {
     const listed = (await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd: packages.directory, env: process.env })).trim().split('\n');
     const files = readdirSync(packages.directory).filter((name) => !name.startsWith('SHA256SUMS'));
     expect(listed.toSorted()).toEqual(files.map((name) => `${name}: OK`).toSorted());
-    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 3 * ARCHITECTURES.length);
+    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 4 * ARCHITECTURES.length);
   });
 
   test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
@@ -194,7 +194,7 @@ describe('a release', () => {
   test('lists all software in each package', () => {
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
     const described = readdirSync(packages.directory).filter((name) => name.endsWith('.cdx.json'));
-    expect(described).toHaveLength(1 + 3 * ARCHITECTURES.length);
+    expect(described).toHaveLength(1 + 4 * ARCHITECTURES.length);
     for (const name of described) {
       const { components } = JSON.parse(readFileSync(join(packages.directory, name), 'utf8')) as {
         components: { name: string; version: string; type: string }[];
@@ -221,7 +221,7 @@ test.runIf(isEveryVariantTested())('two builds in different directories produce 
   const sums = ({ directory }: Packages): string[] =>
     readFileSync(join(directory, 'SHA256SUMS'), 'utf8')
       .split('\n')
-      .filter((line) => /tgz|arm64|json/.test(line));
+      .filter((line) => /tgz|arm64|aarch64|json/.test(line));
   expect(sums(again)).toEqual(sums(packages));
 });
 
@@ -285,7 +285,9 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
       writeFileSync(file, '');
     }
     await root.dpkg('--remove', 'etcd-warden');
-    expect(root.systemdCalls()[0]).toBe('deb-systemd-invoke stop etcd-warden-backup.timer etcd-warden-backup.service etcd-warden.service');
+    expect(root.systemdCalls()[0]).toBe(
+      'deb-systemd-invoke stop etcd-warden-backup.timer etcd-warden-backup.service etcd-warden-once.timer etcd-warden-once.service etcd-warden.service',
+    );
     expect([CONFIGURATION, '/usr/bin/etcd-warden'].map((path) => existsSync(root.path(path)))).toEqual([true, false]);
     expect(await root.dpkg('--purge', 'etcd-warden')).toContain('/var/lib/private/etcd-warden stays');
     expect([backup, enabled, root.path('/etc/etcd-warden')].map((path) => existsSync(path))).toEqual([true, false, false]);
@@ -413,6 +415,16 @@ describe('the npm package', () => {
     expect(status).toBe(1);
     expect(stderr).toMatch(/^etcd-warden needs Node 22\.18 or newer, found 20\.19\.0 .*\n$/);
   });
+});
+
+test.each(ARCHITECTURES)('the RPM for %s has the executable unchanged, belongs to root, and requires glibc 2.28', async (architecture) => {
+  const file = packages.file(architecture === 'x64' ? '.x86_64.rpm' : '.aarch64.rpm');
+  const query = (option: string): Promise<string> => run(program('rpm'), [`--dbpath=${work}/rpm`, '--query', option, '--package', file]);
+  const [checksum] = (await run('sha256sum', [packages.file(`linux-${architecture}`)])).split(' ');
+  const files = (await query('--dump')).trim().split('\n');
+  expect(files.find((line) => line.startsWith('/usr/bin/etcd-warden '))).toContain(`${checksum} 0100755`);
+  expect(files.filter((line) => !line.includes(' root root '))).toEqual([]);
+  expect(await query('--requires')).toContain('libc.so.6(GLIBC_2.28)(64bit)');
 });
 
 describe('the Dockerfile', () => {

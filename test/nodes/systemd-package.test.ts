@@ -1,6 +1,8 @@
-// @programs debian-root ip
+// @programs debian-root ip rpm rpmbuild
 /** One host with one disk, from the installation of the Debian package to its removal. Each test continues the one before. */
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { program } from '../../tools/programs.ts';
 import { HOME } from '../support/nodes/shell.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { ETCD_PKI, startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
@@ -13,6 +15,7 @@ import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 const UNIT = 'etcd-warden.service';
 const CONFIG = '/etc/etcd-warden/config.yaml';
 const PACKAGE = `${SHARED}/etcd-warden.deb`;
+const RPM_PACKAGE = `${SHARED}/etcd-warden.rpm`;
 const DRILL_SUCCEEDED = `journalctl -u ${UNIT} | grep '"message":"drill succeeded"'`;
 
 let site: Site;
@@ -21,7 +24,9 @@ let etcd: SystemdEtcd;
 beforeAll(async () => {
   site = await startSite();
   const directory = temporaryDirectory('package');
-  await site.network.copyIn((await buildPackages(directory, process.arch)).file('.deb'), PACKAGE);
+  const packages = await buildPackages(directory, process.arch);
+  await site.network.copyIn(packages.file('.deb'), PACKAGE);
+  await site.network.copyIn(packages.file('.rpm'), RPM_PACKAGE);
   removeDirectory(directory);
   host = await site.addHost('one');
   etcd = await startEtcd([host], { tls: true });
@@ -145,4 +150,26 @@ test('the example configuration runs drills on a host with one disk', async () =
   await other.sh(`dpkg --install ${PACKAGE}; etcd-warden backup; systemctl start ${UNIT}`);
   expect(JSON.parse(await other.sh('etcd-warden drill --json'))).toMatchObject({ results: [{ outcome: 'ok', level: 'started' }] });
   await untilReady(other);
+});
+
+test('the RPM installs a working service, restarts it when it is replaced, and keeps the backups when it is removed', async () => {
+  host = await site.addHost('three');
+  await startEtcd([host], { tls: true });
+  await site.network.copyIn(join(program('rpm'), '../..'), `${SHARED}/rpm`);
+  // The libraries of a Debian host are not in the database of rpm.
+  const rpm = `${SHARED}/rpm/bin/rpm --nodeps`;
+  await host.sh(`${rpm} --install ${RPM_PACKAGE}; ${rpm} --verify etcd-warden; cmp ${CONFIG} /usr/share/etcd-warden/config.yaml`);
+  expect(await host.property(UNIT, 'ActiveState')).toBe('inactive');
+
+  await initAndStart(host, []);
+  const [pid, config] = [await mainPid(), await host.read(CONFIG)];
+  await host.sh(`${rpm} --reinstall ${RPM_PACKAGE}`);
+  await untilRestarted(pid);
+  expect(await host.property(UNIT, 'UnitFileState')).toBe('enabled');
+
+  await host.sh(`systemctl enable --now etcd-warden-backup.timer; ${rpm} --erase etcd-warden`);
+  expect(await host.sh('systemctl list-units --plain --no-legend --state=active "etcd-warden*"')).toBe('');
+  expect(await host.sh('find /usr /etc/systemd/system/*.wants -name "*etcd-warden*"')).toBe('');
+  expect(await host.read(CONFIG)).toBe(config);
+  await host.sh('ls /var/lib/etcd-warden/backups/main/*.zst');
 });

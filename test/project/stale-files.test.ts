@@ -2,7 +2,13 @@ import { expect, test } from 'vitest';
 import { staleFilesOf } from '../../tools/package/stale-files.ts';
 
 const NPM = ['etcd-warden-1.0.0.tgz', 'etcd-warden-1.0.0.tgz.cdx.json'];
-const X64 = ['etcd-warden-1.0.0-linux-x64', 'etcd-warden-1.0.0-linux-x64.tar.gz', 'etcd-warden_1.0.0_amd64.deb', 'LICENCES.txt'];
+const X64 = [
+  'etcd-warden-1.0.0-linux-x64',
+  'etcd-warden-1.0.0-linux-x64.tar.gz',
+  'etcd-warden_1.0.0_amd64.deb',
+  'etcd-warden-1.0.0-1.x86_64.rpm',
+  'LICENCES.txt',
+];
 
 test('building one package keeps the others', () => {
   expect(staleFilesOf([...NPM, ...X64], '1.0.0', ['x64'])).toEqual(X64);

@@ -1,4 +1,4 @@
-/** Writes the files that the Debian package and the tarball install. */
+/** Writes the files that the Debian package, the RPM and the tarball install. */
 import { chmodSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';

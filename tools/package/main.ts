@@ -15,13 +15,14 @@ import { makeExecutable } from './executable.ts';
 import { licences } from './licences.ts';
 import { fetchNode, type Processor } from './node.ts';
 import { packForNpm } from './npm-package.ts';
+import { makeRpm, setUpRpmbuild } from './rpm.ts';
 import { sbom } from './sbom.ts';
 import { LICENCES, PARTS, staleFilesOf, type Part } from './stale-files.ts';
 import { makeTarball } from './tarball.ts';
 
 const OUTPUT = join(ROOT, 'packages');
-/** Maps each CPU architecture to its dpkg name. */
-const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' } as const satisfies Readonly<Record<Processor, string>>;
+/** Maps each CPU architecture to its names in dpkg and rpm. */
+const ARCHITECTURES = { x64: { deb: 'amd64', rpm: 'x86_64' }, arm64: { deb: 'arm64', rpm: 'aarch64' } } as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -39,8 +40,10 @@ try {
   if (wants('npm')) writeSbom(`etcd-warden-${version}.tgz`, await packForNpm(join(work, 'npm'), OUTPUT));
   const processors = (['x64', 'arm64'] as const).filter(wants);
   if (processors.length > 0) {
+    const hasRpmbuild = setUpRpmbuild();
+    if (!hasRpmbuild) process.stderr.write('warning: no RPM is built, because rpmbuild is missing\n');
     const program = await bundle();
-    await Promise.all(processors.map((processor) => makeFor(processor, program)));
+    await Promise.all(processors.map((processor) => makeFor(processor, program, hasRpmbuild)));
   }
   writeChecksums();
   if (values.sign !== undefined) sign(resolve(process.env['INIT_CWD'] ?? '.', values.sign));
@@ -50,16 +53,18 @@ try {
 if (wants('arm64') && !values.untried)
   await (await import('./smoke-test-arm64.ts')).smokeTestArm64(join(OUTPUT, `etcd-warden-${version}-linux-arm64`));
 
-async function makeFor(processor: Processor, { packages, ...program }: Bundle): Promise<void> {
+async function makeFor(processor: Processor, { packages, ...program }: Bundle, hasRpmbuild: boolean): Promise<void> {
   const node = fetchNode(processor, work);
-  const architecture = ARCHITECTURES[processor];
+  const { deb, rpm } = ARCHITECTURES[processor];
   const executable = join(OUTPUT, `etcd-warden-${version}-linux-${processor}`);
   const files = { node: join(node, 'bin/node'), work: join(work, processor), file: executable };
   await makeExecutable({ bundle: program, runs: processor === process.arch, ...files });
   const text = licences([node, ...packages]);
   writeFileSync(join(OUTPUT, LICENCES), text);
   const contents = { executable, licences: text };
-  const archives = await Promise.all([makeDeb({ ...contents, architecture, work, output: OUTPUT }), makeTarball(contents, work)]);
+  const builds = [makeDeb({ ...contents, architecture: deb, work, output: OUTPUT }), makeTarball(contents, work)];
+  if (hasRpmbuild) builds.push(makeRpm({ ...contents, architecture: rpm, work, output: OUTPUT }));
+  const archives = await Promise.all(builds);
   for (const file of [executable, ...archives]) writeSbom(basename(file), packages, node);
 }
 

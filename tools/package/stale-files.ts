@@ -12,8 +12,8 @@ export const LICENCES = 'LICENCES.txt';
 export function staleFilesOf(names: readonly string[], version: string, built: readonly Part[]): string[] {
   const prefixes: Readonly<Record<Part, readonly string[]>> = {
     npm: [`etcd-warden-${version}.tgz`],
-    x64: [`etcd-warden-${version}-linux-x64`, `etcd-warden_${version}_amd64.deb`],
-    arm64: [`etcd-warden-${version}-linux-arm64`, `etcd-warden_${version}_arm64.deb`],
+    x64: [`etcd-warden-${version}-linux-x64`, `etcd-warden_${version}_amd64.deb`, `etcd-warden-${version}-1.x86_64.rpm`],
+    arm64: [`etcd-warden-${version}-linux-arm64`, `etcd-warden_${version}_arm64.deb`, `etcd-warden-${version}-1.aarch64.rpm`],
   };
   const partOf = (name: string): Part | undefined =>
     PARTS.find((part) => !built.includes(part) && prefixes[part].some((prefix) => name.startsWith(prefix)));

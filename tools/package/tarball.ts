@@ -1,4 +1,4 @@
-/** Builds the tarball for distributions without dpkg. Users unpack it into /usr/local. It needs GNU tar. */
+/** Builds the tarball for distributions without dpkg or rpm. Users unpack it into /usr/local. It needs GNU tar. */
 import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { basename, join } from 'node:path';

@@ -139,13 +139,13 @@ function apt(command, args, options = {}) {
   return run(command, args, { ...options, env: { ...process.env, LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' } });
 }
 
-/** The binaries find their libraries by relative paths, so the directory can be renamed afterwards. */
-async function installFromConda({ name, version }, directory) {
+/** The directory is renamed to `finalDirectory` afterwards, and some binaries find their libraries by an absolute path. */
+async function installFromConda({ name, version }, directory, finalDirectory) {
   const root = path.join(cacheFolder(), 'conda');
   // micromamba refuses a directory that exists.
   fs.rmdirSync(directory);
   const options = ['--yes', '--root-prefix', root, '--prefix', directory, '--override-channels', '--channel', 'conda-forge'];
-  await run('micromamba', ['create', ...options, `${name}==${version}`]);
+  await run('micromamba', ['create', ...options, '--relocate-prefix', finalDirectory, `${name}==${version}`]);
 }
 
 module.exports = { buildWithGo, downloadWithDependencies, installFromConda, unpackDebian };

@@ -46,8 +46,8 @@ async function make(name) {
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
     debian && ['from Debian', (partial) => fromDebian(name, partial)],
-    conda && ['from conda-forge', (partial) => installFromConda(conda, partial)],
-    rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(rootFileSystem, partial)],
+    conda && ['from conda-forge', (partial) => installFromConda(conda, partial, directory)],
+    rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(name, rootFileSystem, partial)],
     name === 'etcd-any' && ['with Go', (partial) => buildWithGo(FASTEST_BUILD, partial)],
   ].filter(Boolean);
   return withLock(`${directory}.lock`, async () => {
@@ -67,7 +67,7 @@ async function make(name) {
 }
 
 async function fromDebian(name, directory) {
-  const { commands, debian, libraries, librariesOf, starts, suite, within = [] } = PROGRAMS[name];
+  const { commands, debian, libraries, librariesOf, starts, suite, paths, within = [] } = PROGRAMS[name];
   await unpackDebian({ packages: debian, libraries, librariesOf, suite }, directory);
   // Debian 12 still ships some commands in /bin, where the wrapper scripts below are written.
   for (const command of commands)
@@ -75,17 +75,18 @@ async function fromDebian(name, directory) {
       fs.mkdirSync(path.join(directory, 'usr/bin'), { recursive: true });
       fs.renameSync(source, path.join(directory, 'usr/bin', command));
     }
-  if (probeDirectory(name, path.join(directory, 'usr/bin'))) return;
-  // The host lacks compatible libraries, so wrapper scripts run the commands with the unpacked ones.
+  if (paths === undefined && probeDirectory(name, path.join(directory, 'usr/bin'))) return;
+  // The host lacks compatible libraries or the package's files, so wrapper scripts run the commands with the unpacked ones.
   const inside = (lib) => (fs.existsSync(path.join(directory, lib)) ? fs.readdirSync(path.join(directory, lib)) : []);
   const found = ['lib', 'usr/lib'].flatMap((lib) =>
     inside(lib).flatMap((name) => (name.endsWith('-linux-gnu') ? [`$here/${lib}/${name}`] : [])),
   );
   const searched = found.flatMap((lib) => [lib, `${lib}/systemd`, `${lib}/pulseaudio`]).join(':');
   fs.mkdirSync(path.join(directory, 'bin'), { recursive: true });
+  const ownPaths = Object.entries(paths || {}).map(([variable, file]) => `${variable}="$here/${file}"`);
   for (const command of commands) {
     // XDG_DATA_HOME lets a host without fonts use the unpacked ones.
-    const settings = `LD_LIBRARY_PATH="${searched}" XDG_DATA_HOME="$here/usr/share"`;
+    const settings = [`LD_LIBRARY_PATH="${searched}"`, 'XDG_DATA_HOME="$here/usr/share"', ...ownPaths].join(' ');
     const script = `#!/bin/sh\nhere=$(cd "$(dirname "$0")/.." && pwd)\n${settings} exec "$here/${starts || `usr/bin/${command}`}" "$@"\n`;
     fs.writeFileSync(path.join(directory, 'bin', command), script, { mode: 0o755 });
   }

@@ -1,5 +1,5 @@
 'use strict';
-// Builds the root file system of the test hosts that boot systemd. The packages are only unpacked, which needs no
+// Builds a Debian root file system for test hosts and images. The packages are only unpacked, which needs no
 // privileges and takes seconds. This file does the little that their maintainer scripts would do.
 const fs = require('node:fs');
 const path = require('node:path');
@@ -8,8 +8,8 @@ const { run } = require('./support.cjs');
 
 const MERGED_INTO_USR = ['bin', 'sbin', 'lib', 'lib64'];
 
-/** Writes `root.tar`, and the command `debian-root`, which prints the archive. */
-async function makeRootFileSystem({ packages, suite }, directory) {
+/** Writes `root.tar`, and a command that prints the archive. */
+async function makeRootFileSystem(command, { packages, suite }, directory) {
   const [root, downloads] = ['root', 'downloads'].map((name) => path.join(directory, name));
   const write = (file, content) => {
     fs.mkdirSync(path.dirname(path.join(root, file)), { recursive: true });
@@ -42,7 +42,7 @@ async function makeRootFileSystem({ packages, suite }, directory) {
   const unused = ['doc', 'man', 'locale', 'info'].map((name) => `--exclude=./usr/share/${name}/*`);
   await run('tar', ['-cf', path.join(directory, 'root.tar'), '--owner=0', '--group=0', '--mode=go+rX', ...unused, '-C', root, '.']);
   const script = `#!/bin/sh\n[ "$1" != --version ] || exec echo ${read('etc/debian_version').trim()}\nexec cat "$(dirname "$0")/root.tar"\n`;
-  fs.writeFileSync(path.join(directory, 'debian-root'), script, { mode: 0o755 });
+  fs.writeFileSync(path.join(directory, command), script, { mode: 0o755 });
   for (const each of [root, downloads]) fs.rmSync(each, { recursive: true });
 }
 

@@ -2,7 +2,7 @@
 // Lists the external tools by name, with their commands and how to obtain them if the host lacks them. tools/go pins
 // the versions that Go builds, and `conda` those from conda-forge.
 // `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
-// that compile time dominates.
+// that compile time dominates. `paths` are environment variables that lead an unpacked Debian package to its own files.
 
 const GO = 'Go 1.21 or newer, or';
 const KUBEADM = ['kubeadm', 'kubelet', 'kube-controller-manager', 'kube-scheduler'];
@@ -23,6 +23,17 @@ const VERSION = {
   ssh: ['-V'],
   // ssh-keygen has no version flag, so the version of `ssh` is used for both.
   'ssh-keygen': null,
+};
+
+const APT = 'apt and dpkg-deb, with a Debian mirror in the sources of apt';
+const DEBIAN_BASE = [
+  'base-files base-passwd bash bsdutils coreutils dash debianutils diffutils dpkg findutils grep gzip hostname',
+  'init-system-helpers libc-bin libstdc++6 mawk perl-base sed tar usr-is-merged util-linux',
+].flatMap((line) => line.split(' '));
+const RPM = {
+  debian: ['rpm', 'rpm-common'],
+  librariesOf: 'rpm',
+  paths: { RPM_CONFIGDIR: 'usr/lib/rpm', MAGIC: 'usr/lib/file/magic.mgc' },
 };
 
 const PROGRAMS = {
@@ -147,14 +158,17 @@ const PROGRAMS = {
     commands: ['debian-root'],
     rootFileSystem: {
       suite: 'bookworm',
-      packages: [
-        'base-files base-passwd bash bsdutils coreutils dash debianutils diffutils dpkg findutils grep gzip hostname',
-        'init-system-helpers libc-bin libstdc++6 mawk perl-base sed tar usr-is-merged util-linux',
-        'systemd systemd-sysv libnss-systemd dbus procps iproute2 curl etcd-server etcd-client',
-      ].flatMap((line) => line.split(' ')),
+      packages: [...DEBIAN_BASE, ...'systemd systemd-sysv libnss-systemd dbus procps iproute2 curl etcd-server etcd-client'.split(' ')],
     },
-    install: 'apt and dpkg-deb, with a Debian mirror in the sources of apt',
+    install: APT,
   },
+  // This stands in for the base images of the Dockerfile.
+  'debian-slim': { commands: ['debian-slim'], rootFileSystem: { suite: 'bookworm', packages: [...DEBIAN_BASE, 'apt'] }, install: APT },
+  rpmbuild: { ...RPM, commands: ['rpmbuild'], install: 'the package rpm or rpm-build' },
+  // This one runs on the test hosts.
+  rpm: { ...RPM, commands: ['rpm'], suite: 'bookworm', static: true, install: APT },
+  // buildah runs itself with an empty environment, in which an unpacked Debian package does not find its libraries.
+  buildah: conda('buildah', 'buildah', '1.43.0'),
   // The completions are tested in these shells.
   zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
   fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },
