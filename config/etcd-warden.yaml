@@ -105,7 +105,7 @@ stores:
 # notify:
 #   slackUrl: credential:notify-slack-url
 
-# The listener for probes and metrics: /healthz, /readyz, /metrics.
+# The listener for probes and metrics: /livez, /health, /readyz, /metrics (docs/health.md).
 http:
   listen: 127.0.0.1:9378
 

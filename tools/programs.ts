@@ -68,6 +68,7 @@ export type OtherCommand =
   | 'rpm'
   | 'rpmbuild'
   | 'buildah'
+  | 'netavark'
   | 'aws'
   | 'zsh'
   | 'fish'

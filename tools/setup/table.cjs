@@ -169,6 +169,8 @@ const PROGRAMS = {
   rpm: { ...RPM, commands: ['rpm'], suite: 'bookworm', static: true, install: APT },
   // buildah runs itself with an empty environment, in which an unpacked Debian package does not find its libraries.
   buildah: conda('buildah', 'buildah', '1.43.0'),
+  // buildah does not start without its network backend, which conda-forge omits.
+  netavark: { commands: ['netavark'], debian: ['netavark'], within: ['usr/lib/podman'], install: 'the package netavark' },
   // The completions are tested in these shells.
   zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
   fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },

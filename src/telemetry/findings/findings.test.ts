@@ -15,10 +15,11 @@ test('titles are short and have no final period, and reasons and remedies are se
   }
 });
 
-test('the /readyz reasons in docs/api.md are the findings that make the daemon unready', () => {
-  const api = readFileSync(new URL('../../../docs/api.md', import.meta.url), 'utf8');
-  const [line = ''] = /^Reasons: .*$/m.exec(api) ?? [];
+test('the /readyz reasons in docs/health.md are the findings that make the daemon unready', () => {
+  const page = readFileSync(new URL('../../../docs/health.md', import.meta.url), 'utf8');
+  const [table = ''] = /^\| reason \|[^]*?\n\n/m.exec(page) ?? [];
+  const firstColumn = table.match(/^\|[^|]+/gm)?.join('') ?? '';
   const unready = Object.entries(FINDINGS).flatMap(([code, text]) => (text.unready === true ? [code] : []));
-  const listed = new Set([...line.matchAll(/`([^`]+)`/g)].map(([, code]) => code));
+  const listed = new Set([...firstColumn.matchAll(/`([^`]+)`/g)].map(([, code]) => code));
   expect(listed).toEqual(new Set(unready));
 });
