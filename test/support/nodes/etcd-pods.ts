@@ -1,8 +1,11 @@
 /** Installs etcd as a StatefulSet, from our chart or configured like Bitnami's, and breaks and reads it from the workstation. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseAllDocuments } from 'yaml';
 import { until } from '../processes.ts';
 import type { Cluster } from './cluster.ts';
+import { type ImageConfig, writeDebianImage } from './images.ts';
+import { SHARED } from './network.ts';
 import { CURRENT } from './product.ts';
 import { recover, type RecoverOptions } from './recovery.ts';
 import { S3 } from './services.ts';
@@ -34,6 +37,39 @@ const FILLER = `
     }
   };
   await Promise.all(Array.from({ length: bytes > 1000 ? 2 : 16 }, fill));`;
+
+const NODE = `${SHARED}/releases/${CURRENT.tag}/image/nodejs/bin/node`;
+const START_SCRIPT = join(import.meta.dirname, '../../fixtures/etcd-start-script.sh');
+
+/** Replaces fields of the StatefulSet in the fixture. */
+interface Variant {
+  readonly set?: object;
+  readonly pod?: object;
+  readonly container: { readonly image: string } & Record<string, unknown>;
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+/** Provides the image into which the npm package sends itself if etcd's image has no shell. */
+export async function addBaseImage(cluster: Cluster): Promise<void> {
+  await writeDebianImage(cluster.network, 'docker.io/library/node:24-slim', { binaries: NODE, node: NODE }, {});
+  await cluster.refresh();
+}
+
+/** Provides an etcd image like Bitnami's: it has a shell, and a script that starts etcd. */
+export async function addScriptedImage(cluster: Cluster, name: string, config: ImageConfig): Promise<void> {
+  const script = `${SHARED}/start-etcd`;
+  await cluster.network.write(script, readFileSync(START_SCRIPT, 'utf8'), '755');
+  const binaries = `${SHARED}/etcd-3.6/{etcd,etcdctl} ${script}`;
+  await writeDebianImage(cluster.network, name, { binaries, node: NODE }, { Cmd: ['start-etcd'], ...config });
+  await cluster.refresh();
+}
+
+/** Returns a CRD that accepts any fields. */
+export function definitionOf(plural: string, group: string, kind: string): object {
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  const spec = { group, scope: 'Namespaced', names: { plural, kind }, versions: [{ name: 'v1', served: true, storage: true, schema }] };
+  return { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition', metadata: { name: `${plural}.${group}` }, spec };
+}
 
 export class EtcdPods {
   readonly cluster: Cluster;
@@ -71,6 +107,56 @@ export class EtcdPods {
     if (hasWarden) await cluster.paste(`helm install etcd-warden ${CURRENT.chart} -n ${namespace} ${values.join(' ')} ${HELM_S3}`);
     await pods.waitUntilHealthy();
     return pods;
+  }
+
+  /** Installs a StatefulSet without etcd-warden and without stores. */
+  static async plain(cluster: Cluster, namespace: string, variant: Variant): Promise<EtcdPods> {
+    const pods = new EtcdPods(cluster, namespace, 'etcd-headless');
+    const text = readFileSync(FIXTURE, 'utf8').replaceAll('.shop.', `.${namespace}.`);
+    const [service, , set] = parseAllDocuments(text).map((each) => each.toJS());
+    const [container] = set.spec.template.spec.containers;
+    container.env.push(...Object.entries(variant.env ?? {}).map(([name, value]) => ({ name, value })));
+    Object.assign(container, variant.container);
+    Object.assign(set.spec.template.spec, { terminationGracePeriodSeconds: 3 }, variant.pod);
+    Object.assign(set.spec, variant.set);
+    await cluster.createNamespace(namespace, 'baseline');
+    await cluster.apply(...[service, set].map((each) => ({ ...each, metadata: { ...each.metadata, namespace } })));
+    await pods.waitUntilHealthy();
+    return pods;
+  }
+
+  /** Overwrites the meta pages of the databases, and kills the containers. The pods stay, and fail at each start. */
+  async damage(...members: readonly string[]): Promise<void> {
+    const { cluster, kubectl } = this;
+    for (const member of members) {
+      const id = await cluster.paste(
+        `${kubectl} get pod ${member} -o 'jsonpath={.status.containerStatuses[?(@.name=="etcd")].containerID}'`,
+      );
+      await this.inVolume(
+        member,
+        `cd data/member/snap; cp -p db bad; dd if=/dev/zero of=bad bs=4096 count=2 conv=notrunc; mv bad db
+        ctr -n k8s.io tasks kill -s KILL ${id.replace('containerd://', '')}`,
+      );
+    }
+    for (const member of members)
+      await until(
+        () => cluster.workstation.succeeds(`${kubectl} logs ${member} -c etcd | grep 'invalid database'`),
+        'etcd has not failed',
+        WAIT,
+      );
+  }
+
+  async stopAll(): Promise<void> {
+    const { cluster, kubectl } = this;
+    await cluster.paste([
+      `${kubectl} scale statefulset etcd --replicas=0`,
+      `${kubectl} wait --for=delete pod ${MEMBERS.join(' ')} --timeout=3m`,
+    ]);
+  }
+
+  /** The lock of a killed run would last 30 seconds. */
+  async endLock(): Promise<void> {
+    await this.cluster.paste(`${this.kubectl} patch configmap etcd-recover -p '{"data":{"holder":""}}'`);
   }
 
   etcdctl(args: string, pod = 'etcd-2'): Promise<string> {
@@ -154,16 +240,16 @@ export class EtcdPods {
     return node.sh(`cd ${path}; ${command}`);
   }
 
-  /** Runs `recover --statefulset --yes` on the workstation. After a kill, it ends the lock, which would last 30 seconds. */
+  /** Runs `recover --statefulset --yes` on the workstation. After a kill, it ends the lock. */
   async recover(args: readonly string[], options: RecoverOptions & { code?: number } = {}): Promise<string> {
-    const { cluster, namespace, kubectl } = this;
+    const { cluster, namespace } = this;
     const output = await recover(cluster.workstation, ['--statefulset', `${namespace}/etcd`, ...args], {
       timeoutMs: 900_000,
       ...options,
     }).catch(async (error: unknown) => {
       throw new Error(`${(error as Error).message}\n${await cluster.describe()}`, { cause: error });
     });
-    if (options.crashAt !== undefined) await cluster.paste(`${kubectl} patch configmap etcd-recover -p '{"data":{"holder":""}}'`);
+    if (options.crashAt !== undefined) await this.endLock();
     return output;
   }
 }

@@ -72,6 +72,25 @@ export async function writeEtcdImage(network: Network, name: string, minor: Etcd
   await writeImage(network, name, withBinaries(`${directory}/*`), { Cmd: ['/usr/local/bin/etcd'] });
 }
 
+const SHELL_TOOLS = 'bash cat chmod cp grep gzip head ls rm sha256sum sleep timeout uname wc';
+
+/**
+ * Makes an image like those that are based on Debian: with a shell, some coreutils, and the libraries that Node needs.
+ * @param binaries go on its PATH
+ * @param node the path of Node
+ */
+export function writeDebianImage(
+  network: Network,
+  name: string,
+  { binaries, node }: Record<'binaries' | 'node', string>,
+  config: ImageConfig,
+): Promise<void> {
+  const fill = `${withBinaries(`${binaries} $(which sh ${SHELL_TOOLS})`)}
+    for library in $(ldd ${node} | grep -o '/[^ ]* (0x' | cut -d ' ' -f 1); do cp -L --parents $library .; done
+    ln -s usr/local/bin bin`;
+  return writeImage(network, name, fill, config);
+}
+
 /** Makes the images that kubeadm and the chart name, and imports them once for all nodes. */
 export async function prepareImages(network: Network, version: string): Promise<void> {
   const names = (await network.sh(['kubeadm', 'config', 'images', 'list', `--kubernetes-version=${version}`])).split('\n');
