@@ -23,7 +23,7 @@ const ETCDCTL = 'etcdctl';
 /** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
 const ETCDCTL_AS_ROOT = 'etcdctl as root';
 const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
-const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'credentials', 'owner'];
+const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'base-image', 'credentials', 'owner'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
 const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 

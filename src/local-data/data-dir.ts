@@ -9,6 +9,7 @@ import { readFreeBytes } from '../store/local/free-space.ts';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { type Damage, findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
+import { databaseOf, isHoldLink } from './hold-link.ts';
 import { findProcessUsing } from './in-use.ts';
 import { mountIn, readMounts } from './mounts.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
@@ -62,6 +63,7 @@ export function walDirectoryOf({ dataDir, walDir }: DataPaths): string {
 
 /** An empty WAL directory is not data: etcd replaces it when it starts. */
 export async function hasData(dataDir: string): Promise<boolean> {
+  if (await isHoldLink(databaseOf({ dataDir }))) return false;
   const member = join(dataDir, 'member');
   return (await list(member)).some((name) => name !== 'wal') || (await list(join(member, 'wal'))).length > 0;
 }

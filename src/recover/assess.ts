@@ -143,7 +143,7 @@ export async function proposeRebuild(
             ),
       revisions,
       droppedEntries: entries,
-      raftLogLoss: raftLogLossOf(prepared),
+      raftLogLoss: raftLogLossOf(prepared, { inPod: member.pod !== undefined }),
       sourceNotes: choiceNotes.filter((note) => note !== shortfall),
       edits,
       notes: prepared.notes,

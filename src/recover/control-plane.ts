@@ -41,7 +41,7 @@ import { describePod, PODS } from './kubeadm/manifests.ts';
 import { checkKubelet } from './kubeadm/preflight.ts';
 import { hasLostAddress, PKI, planRebuild } from './kubeadm/rebuild.ts';
 import { registerControlPlane } from './kubeadm/register.ts';
-import type { StepWork } from './steps.ts';
+import type { StepWork } from './run/runner.ts';
 import type { FixedSource, NewControlPlane } from './types.ts';
 
 export interface ControlPlaneOptions {

@@ -39,7 +39,8 @@ import { type JoinJournal, type SavedJournal, saveJournal } from './journal.ts';
 import { checkLogin } from './login.ts';
 import { openLocalReplace } from './repair.ts';
 import type { Situation } from './situation.ts';
-import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
+import { type RecoveryStep, stepsOf } from './run/runner.ts';
+import { hostWorkOf } from './steps.ts';
 import { storedSuccessions } from './succession.ts';
 import { isAnnounced } from './waiting.ts';
 

@@ -25,7 +25,8 @@ import type { LocalMember } from './host/types.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
 import { makeRoom, quotaOf } from './room.ts';
 import { fixedOptionsOf, type SourceRequest } from './source.ts';
-import { hostWorkOf, type RecoveryStep, stepsOf } from './steps.ts';
+import { type RecoveryStep, stepsOf } from './run/runner.ts';
+import { hostWorkOf } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
 import type { Rebuild } from './types.ts';
 import { startWithoutRival, waitForOthers } from './waiting.ts';
@@ -134,7 +135,9 @@ export async function buildMember(
       if (survivor?.noEtcd !== undefined && survivor.lostEntries > 0 && !dropsLog)
         throw refused(
           `the last ${survivor.lostEntries} raft log entries would be lost, because ${survivor.noEtcd.reason}`,
-          'run the same command again, with --etcd and an etcd binary of the same release',
+          member.pod === undefined
+            ? 'run the same command again, with --etcd and an etcd binary of the same release'
+            : "the StatefulSet's image must have an etcd of the same release on its PATH",
         );
       const performed = await performRestore(prepared, { stores: [], loss: journal.loss }, context);
       record = performed.built.record;

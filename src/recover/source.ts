@@ -123,7 +123,7 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   throw new WardenError(failure?.code ?? 'nothing-found', ['no usable data was found', ...skipped, ...doubts].join('; '), {
     hint:
       context.inputs.catalog === undefined
-        ? 'name the store of the backups with --from, or run this on a host that still has its data'
+        ? `name the store of the backups with --from${situation.member.pod === undefined ? ', or run this on a host that still has its data' : ', and the Secret with its credentials with --credentials'}`
         : 'name a backup from `etcd-warden list`, or a snapshot file',
   });
 }

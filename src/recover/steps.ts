@@ -1,86 +1,17 @@
-/** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
+/** The steps that all modes share on a host, and what a failure says about that host. */
 import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { probePort } from '../etcd/cluster/port-state.ts';
-import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
-import { crashPoint } from '../runtime/crash-points.ts';
-import type { RecoverContext } from './context.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
 import type { HostStepName } from './decide/order.ts';
-import { hasChangedHost, WAITING_STEP } from './decide/progress.ts';
+import { hasChangedHost } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type SavedJournal, saveJournal } from './journal.ts';
 import { adaptCluster } from './kubeadm/adapt.ts';
 import { waitForApiServer, waitForApiServerUnit } from './kubeadm/api-server.ts';
-
-export interface StepWork<Journal> {
-  /** In the imperative, for the screen. */
-  readonly title: string;
-  /** It runs again if the process is killed before the journal has recorded it. */
-  readonly run: (journal: Journal, context: RecoverContext) => Promise<readonly StepNote[]>;
-}
-
-export interface RecoveryStep<Journal> extends StepWork<Journal> {
-  /** JSON and the journal contain it. A restore plan has the same name for the same step. */
-  readonly name: string;
-}
-
-/** Returns the steps that are not done yet, in this order. */
-export function stepsOf<Name extends string, Journal>(
-  order: readonly Name[],
-  work: Readonly<Record<NoInfer<Name>, StepWork<Journal>>>,
-  done: readonly string[],
-): RecoveryStep<Journal>[] {
-  return order.filter((name) => !done.includes(name)).map((name) => ({ name, ...work[name] }));
-}
-
-/** @throws WardenError the error of a step; the same command resumes from that step */
-export async function runSteps<Journal extends SavedJournal>(
-  steps: readonly RecoveryStep<Journal>[],
-  journal: Journal,
-  context: RecoverContext,
-): Promise<ProcedureOutcome> {
-  await saveJournal(journal);
-  const member = journal.member.name;
-  const run = async (step: RecoveryStep<Journal>): Promise<readonly StepNote[]> => {
-    context.progress({ step: step.name, subject: member, message: step.title });
-    if (step.name !== WAITING_STEP && journal.wasStopped !== true) {
-      journal.wasStopped = true;
-      await saveJournal(journal);
-    }
-    const notes = await despiteHangup(() => step.run(journal, context), context.signal);
-    crashPoint(`recover-${step.name}`);
-    journal.done.push(step.name);
-    await saveJournal(journal);
-    return notes;
-  };
-  const next = (): Promise<DueStep<string> | undefined> => {
-    const step = steps.find(({ name }) => !journal.done.includes(name));
-    return Promise.resolve(step && { kind: step.name, member, run: () => run(step) });
-  };
-  return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context);
-}
-
-/** A terminal that closes sends SIGHUP to the whole process group, which also ends a `systemctl` that the work is waiting for. */
-export async function despiteHangup<T>(work: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  let hangups = 0;
-  const count = (): void => void hangups++;
-  process.on('SIGHUP', count);
-  try {
-    for (;;) {
-      const before = hangups;
-      try {
-        return await work();
-      } catch (error) {
-        if (hangups === before || signal.aborted) throw error;
-      }
-    }
-  } finally {
-    process.off('SIGHUP', count);
-  }
-}
+import type { StepWork } from './run/runner.ts';
 
 /** It takes no signal, because it also reports after Ctrl-C. The probe has its own deadline. */
 export async function describeEtcdState({ localUrl }: LocalMember): Promise<string> {

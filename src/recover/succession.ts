@@ -22,12 +22,7 @@ export type BuiltCluster = Pick<RebuildJournal, 'rebuild' | 'restoreRecord' | 's
 
 /** Writes the records into the new cluster. Repeating the call changes nothing. */
 export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
-  const recorded = journal.successions ?? [];
-  // A resume can add a cluster that the operator has declared lost.
-  const added = successionsFor(journal, context.cluster.name, context.now()).filter(({ predecessor }) =>
-    recorded.every((each) => each.predecessor !== predecessor),
-  );
-  journal.successions = [...recorded, ...added];
+  addSuccessions(journal, context.cluster.name, context.now());
   await saveJournal(journal);
   return writeRecords(journal, access, context);
 }
@@ -51,7 +46,14 @@ export async function writeRecords(journal: BuiltCluster, access: ClusterAccess,
   return [`cluster ${successor} supersedes cluster ${successions.map(({ predecessor }) => predecessor).join(' and ')}`];
 }
 
-export function successionsFor({ rebuild, restoreRecord, successor }: BuiltCluster, cluster: string, now: Date): Succession[] {
+/** A resume can add a cluster that the operator has declared lost. */
+export function addSuccessions(journal: BuiltCluster, cluster: string, now: Date): void {
+  const recorded = journal.successions ?? [];
+  const isNew = ({ predecessor }: Succession): boolean => recorded.every((each) => each.predecessor !== predecessor);
+  journal.successions = [...recorded, ...successionsFor(journal, cluster, now).filter(isNew)];
+}
+
+function successionsFor({ rebuild, restoreRecord, successor }: BuiltCluster, cluster: string, now: Date): Succession[] {
   const { clusters, source, lost } = rebuild;
   const { revision, raisedFrom = revision } = restoreRecord!;
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };

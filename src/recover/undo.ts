@@ -23,7 +23,8 @@ import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, putFilesBack, type RebuildJournal, type SavedJournal } from './journal.ts';
 import { AddressProbe, listedOf, NO_QUORUM_CODES, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
-import { hostWorkOf, type RecoveryStep, stepsOf, type StepWork } from './steps.ts';
+import { type RecoveryStep, stepsOf, type StepWork } from './run/runner.ts';
+import { hostWorkOf } from './steps.ts';
 import { withdrawSuccessions } from './succession.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
 

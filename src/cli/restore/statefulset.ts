@@ -69,6 +69,7 @@ export async function readStatefulSet(invocation: RestoreInvocation): Promise<Gi
           const pods: StatefulSetInput = {
             ...jobInputOf(invocation, found, portable),
             ...members,
+            image: found.image,
             owner: prepared.request.owner,
             backup: viaKubectlExec(unitOf(found.set), commandBuilderFor(invocation, inputs)('backup')),
           };
@@ -93,7 +94,7 @@ async function loadManifests(invocation: RestoreInvocation): Promise<ManifestCon
 }
 
 /** @throws WardenError `usage` */
-export function contentsOf(objects: readonly JsonObject[], set: EtcdStatefulSet, named: string | undefined): ManifestContents {
+function contentsOf(objects: readonly JsonObject[], set: EtcdStatefulSet, named: string | undefined): ManifestContents {
   const warden = findWardenContainer(objects, set);
   const image = named ?? warden?.image;
   if (image === undefined || image === '')
@@ -154,15 +155,15 @@ function optionsForPods(restoreOptions: RestoreOptions, set: EtcdStatefulSet, { 
 
 export function jobInputOf(
   invocation: RestoreInvocation,
-  { set, warden, image }: ManifestContents,
+  { set, warden }: Omit<ManifestContents, 'image'>,
   portable: PortableSource,
-): Omit<JobInput, 'members' | 'owner'> {
+): Omit<JobInput, 'members' | 'owner' | 'image'> {
   const { options } = invocation;
   const files = new Map<string, string>();
   const flags = inPod(readFlags(invocation, warden, portable), files);
   const access = inPod(givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, { directory: process.cwd(), stores: [] }), files);
   const secrets = { secret: options.credentials, files: [...files].map(([key, path]) => ({ key, path })) };
-  return { set, warden, image, azureIdentity: portable.azureIdentity, flags, access, ...secrets };
+  return { set, warden, azureIdentity: portable.azureIdentity, flags, access, ...secrets };
 }
 
 /** The etcd-warden container has its own configuration, with its own stores and keys. */

@@ -8,7 +8,8 @@ import { hasStoppedHost } from '../decide/progress.ts';
 import type { LocalMember } from '../host/types.ts';
 import { retireJournal, type SavedJournal, saveJournal } from '../journal.ts';
 import type { Findings } from '../plan.ts';
-import { type RecoveryStep, runSteps, withHostState } from '../steps.ts';
+import { withHostState } from '../steps.ts';
+import { type RecoveryStep, runSteps } from './runner.ts';
 
 /** One run of `recover` on this host, after its decision. */
 export interface HostRun {
@@ -44,12 +45,10 @@ export async function perform<Journal extends SavedJournal>(
   }
   journal.loss = loss;
   journal.flags ??= context.flagsFor?.('recover');
-  const outcome = await runSteps(steps, journal, { ...context, progress: stepProgress }).catch(async (error: unknown) => {
+  const target = { name: journal.member.name, journal, save: saveJournal };
+  return runSteps(steps, target, { ...context, progress: stepProgress }).catch(async (error: unknown) => {
     throw await withHostState(error, journal.member, journal, true);
   });
-  journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
-  await saveJournal(journal);
-  return outcome;
 }
 
 /**

@@ -5,7 +5,8 @@ import { checkHost } from '../host/local-member.ts';
 import { retireJournal } from '../journal.ts';
 import { gathered } from '../plan.ts';
 import type { Replacement } from '../repair.ts';
-import { describeEtcdState, despiteHangup, HostStateError } from '../steps.ts';
+import { describeEtcdState, HostStateError } from '../steps.ts';
+import { despiteHangup } from './runner.ts';
 import type { HostRun } from './perform.ts';
 
 /** The caller closes the task. */

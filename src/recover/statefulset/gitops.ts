@@ -1,12 +1,72 @@
 /** Pauses and resumes the Argo CD Application or the Flux objects that would start the pods again. */
 import { WardenError } from '../../errors.ts';
-import { partOf } from '../../kubernetes/manifest-draft.ts';
-import { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { FLUX_MANAGER, type GitOps, SKIP_RECONCILE } from '../../restore/plan/statefulset/gitops.ts';
+import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { Json } from '../../kubernetes/types.ts';
+import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
+import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
+import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore/plan/statefulset/gitops.ts';
 import { wait } from '../../util/waiting.ts';
 
 /** An ApplicationSet resets the annotations of its Applications within this time. */
 const REVERT_MS = 5_000;
+
+/** Argo CD 2 tracks its objects by this label. Most charts set it too. */
+const INSTANCE_LABEL = 'app.kubernetes.io/instance';
+
+export interface FoundGitOps {
+  readonly pausable: readonly GitOps[];
+  /** About the controllers that the operator has to pause. */
+  readonly warnings: readonly string[];
+}
+
+export async function findGitOps(kubectl: Kubectl, set: EtcdStatefulSet, signal: AbortSignal): Promise<FoundGitOps> {
+  const pausable: GitOps[] = [];
+  const warnings: string[] = [];
+  const marked = gitOpsOf(set.object);
+  for (const each of marked) {
+    const found = await locate(kubectl, set, each, signal);
+    if (found !== undefined) pausable.push(found);
+    else warnings.push(`${labelOf(each)} manages the StatefulSet, but cannot be read in this context: pause it first`);
+  }
+  const instance = textOf(partOf(set.object, 'metadata', 'labels', INSTANCE_LABEL));
+  if (marked.length > 0 || instance === '') return { pausable, warnings };
+
+  const application = await findApplication(kubectl, set, instance, signal);
+  if (application !== undefined) return { pausable: [application], warnings };
+  // Argo CD only renders a chart, so it does not add this annotation.
+  const isInstalledByHelm = partOf(set.object, 'metadata', 'annotations', 'meta.helm.sh/release-name') !== undefined;
+  if (!isInstalledByHelm)
+    warnings.push(
+      `the label ${INSTANCE_LABEL} may be that of Argo CD, but this context shows no Application ${instance}: if there is one, pause it first`,
+    );
+  return { pausable, warnings };
+}
+
+/** The marks of Argo CD do not show the namespace in which it is installed. */
+async function locate(kubectl: Kubectl, set: EtcdStatefulSet, marked: GitOps, signal: AbortSignal): Promise<GitOps | undefined> {
+  if ((await isPaused(kubectl, marked, signal)) !== undefined) return marked;
+  return marked.controller === 'Argo CD' ? findApplication(kubectl, set, marked.target.name, signal) : undefined;
+}
+
+/** Finds the Application of this name that lists the StatefulSet, in any namespace. @param instance `NAME` or `NAMESPACE_NAME` */
+async function findApplication(kubectl: Kubectl, set: EtcdStatefulSet, instance: string, signal: AbortSignal): Promise<GitOps | undefined> {
+  const selector = `--field-selector=metadata.name=${instance.split('_').at(-1)}`;
+  const applications = await kubectl.get(['applications.argoproj.io', '--all-namespaces', selector], signal).catch(() => []);
+  signal.throwIfAborted();
+  const isThisSet = (resource: Json): boolean =>
+    partOf(resource, 'kind') === 'StatefulSet' &&
+    partOf(resource, 'name') === set.name &&
+    partOf(resource, 'namespace') === kubectl.namespace;
+  const found = applications.find((each) => listOf(partOf(each, 'status', 'resources')).some(isThisSet));
+  return found && argoOf(textOf(partOf(found, 'metadata', 'namespace')), nameOf(found));
+}
+
+/** @throws WardenError if the API server would reject a pause */
+export async function checkPausing(kubectl: Kubectl, pausable: readonly GitOps[], signal: AbortSignal): Promise<void> {
+  for (const each of pausable) {
+    if ((await isPaused(kubectl, each, signal)) === false) await setPaused(kubectl, each, true, signal, true);
+  }
+}
 
 export function labelOf({ controller, target }: GitOps): string {
   return `${controller} (${target.resource.split('.')[0]} ${target.namespace}/${target.name})`;

@@ -10,30 +10,112 @@ import { HELPER_DIRECTORY, HELPER_VARIABLE } from './protocol.ts';
 export const HELPER_LABEL = 'etcd-warden/recover';
 const VOLUME_LABEL = 'etcd-warden/recover-volume';
 const BUSYBOX = '/bin/busybox';
+const TOOLS = `${HELPER_DIRECTORY}/tools`;
 /** The pod of a command that was killed releases its volume after this time. */
 const LIFETIME_SECONDS = 6 * 3_600;
-/** etcd's images have neither a shell nor `cp`. Without the binary, the screen says that the end of a raft log is lost. */
-const COPY_ETCD = `PATH=$PATH:/usr/local/bin; ${HELPER_DIRECTORY}/busybox cp "$(command -v etcd)" ${HELPER_DIRECTORY}/etcd || true`;
+/** Stands in for the user of etcd's image until that is known. */
+const NON_ROOT = { uid: 65_532, gid: 65_532 };
 
-/**
- * @param member undefined for a pod without a volume
- * @param node the node of the member's pod, which alone can mount its volume
- */
-export function helperManifestOf(input: JobInput, name: string, member: PodMember | undefined, node: string | undefined): JsonObject {
+/** `own`: it has etcd-warden. The program is sent into the others. */
+export interface HelperImage {
+  readonly kind: 'own' | 'etcd' | 'base';
+  readonly name: string;
+}
+
+export interface Placement {
+  /** The node of the member's pod, which alone can mount its volume. */
+  readonly node: string | undefined;
+  /** The helper is the first pod of the PVC, and so decides where its volume is created. */
+  readonly isNewVolume?: boolean;
+}
+
+export interface HelperParts extends Placement {
+  readonly name: string;
+  readonly image: HelperImage;
+  /** Undefined for a pod without a volume. */
+  readonly member: PodMember | undefined;
+  /** It requests the resources of a restore Job. Otherwise it requests none, so that it fits next to etcd on a full node. */
+  readonly reservesResources: boolean;
+}
+
+export type HelperInput = Omit<JobInput, 'image'>;
+
+/** The official etcd images have neither a shell nor `cp`, so the helper's image lends them. */
+interface LentTools {
+  readonly install: readonly string[];
+  readonly sh: readonly string[];
+  readonly cp: readonly string[];
+}
+
+const FROM_BUSYBOX: LentTools = {
+  install: [BUSYBOX, 'cp', BUSYBOX, HELPER_DIRECTORY],
+  sh: [`${HELPER_DIRECTORY}/busybox`, 'sh'],
+  cp: [`${HELPER_DIRECTORY}/busybox`, 'cp'],
+};
+
+/** The tools of a base image also need its libraries and their loader. */
+const COPY_WITH_LIBRARIES = `set -e; mkdir ${TOOLS}
+  for tool in /bin/sh /bin/cp; do
+    cp -L $tool ${TOOLS}
+    for word in $(LD_TRACE_LOADED_OBJECTS=1 $tool); do
+      case $word in /*/ld-*) cp -Lf $word ${TOOLS}/loader;; /*) cp -Lf $word ${TOOLS};; esac
+    done
+  done
+  test -x ${TOOLS}/loader`;
+const LOADER = [`${TOOLS}/loader`, '--library-path', TOOLS];
+const FROM_BASE_IMAGE: LentTools = {
+  install: ['/bin/sh', '-c', COPY_WITH_LIBRARIES],
+  sh: [...LOADER, `${TOOLS}/sh`],
+  cp: [...LOADER, `${TOOLS}/cp`],
+};
+
+/** The pod's status then shows `UID GID`. */
+const REPORT_USER = `while read -r field id rest; do case $field in Uid:|Gid:) printf '%s ' "$id";; esac; done </proc/self/status >/dev/termination-log`;
+
+/** Whether only etcd's image says as which user it runs. */
+export function runsAsImageUser({ set, owner }: HelperInput): boolean {
+  return owner === undefined && securitySettingOf(set, 'runAsUser') === undefined;
+}
+
+function securitySettingOf({ container, podSpec }: HelperInput['set'], name: string): Json | undefined {
+  return partOf(container, 'securityContext', name) ?? partOf(podSpec, 'securityContext', name);
+}
+
+/** Returns the user of a helper pod while that of etcd's image is unknown. The official images run as root. */
+export function assumedOwnerOf({ set }: HelperInput): NonNullable<JobInput['owner']> {
+  return securitySettingOf(set, 'runAsNonRoot') === true ? NON_ROOT : { uid: 0, gid: 0 };
+}
+
+export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonObject {
   const { set } = input;
-  const { paths, password } = etcdAccessOf(input);
-  const command = [BUSYBOX, 'sh', '-c', `trap 'exit 0' TERM; ${BUSYBOX} sleep ${LIFETIME_SECONDS} & wait`];
-  const job = jobOf(input, { name, args: [], command, member, reads: true, retries: 0, paths, password });
-  const { metadata, spec } = partOf(job, 'spec', 'template') as Record<'metadata' | 'spec', JsonObject>;
-  const container = listOf(spec['containers'])[0] as JsonObject;
+  const { name, member, node, image } = parts;
+  const { metadata, spec } = jobTemplateOf(input, parts);
+  const ofJob = listOf(spec['containers'])[0] as JsonObject;
   const mount = { name: 'recover', mountPath: HELPER_DIRECTORY };
-  const copying = { securityContext: container['securityContext']!, resources: container['resources']!, volumeMounts: [mount] };
-  const ownImage = { image: input.image, imagePullPolicy: container['imagePullPolicy'] ?? null };
-  const etcdImage = { image: set.container['image']!, imagePullPolicy: set.container['imagePullPolicy'] ?? null };
+  const resources = { ...(ofJob['resources'] as JsonObject), ...(!parts.reservesResources && { requests: { cpu: '0', memory: '0' } }) };
+  const inEtcdImage = {
+    image: set.container['image'] ?? null,
+    imagePullPolicy: set.container['imagePullPolicy'] ?? null,
+    securityContext: (runsAsImageUser(input) ? set.container : ofJob)['securityContext'] ?? null,
+    resources,
+  };
+  const inOtherImage = {
+    image: image.name,
+    imagePullPolicy: image.kind === 'own' ? (ofJob['imagePullPolicy'] ?? null) : 'IfNotPresent',
+    securityContext: ofJob['securityContext'] ?? null,
+    resources,
+  };
+  const tools = image.kind === 'own' ? FROM_BUSYBOX : FROM_BASE_IMAGE;
   const initContainers = [
-    { name: 'tools', ...ownImage, command: [BUSYBOX, 'cp', BUSYBOX, HELPER_DIRECTORY], ...copying },
-    { name: 'etcd', ...etcdImage, command: [`${HELPER_DIRECTORY}/busybox`, 'sh', '-c', COPY_ETCD], ...copying },
+    { name: 'tools', ...inOtherImage, command: tools.install, volumeMounts: [mount] },
+    { name: 'etcd', ...inEtcdImage, command: copyEtcdCommandOf(tools), volumeMounts: [mount] },
   ];
+  const container = {
+    ...ofJob,
+    ...(image.kind === 'etcd' ? inEtcdImage : inOtherImage),
+    env: [...listOf(ofJob['env']), { name: HELPER_VARIABLE, value: '1' }],
+    volumeMounts: [...listOf(ofJob['volumeMounts']), mount],
+  };
   const labels = { ...(metadata['labels'] as JsonObject), [HELPER_LABEL]: set.name, ...(member && { [VOLUME_LABEL]: set.name }) };
   const pullSecrets = [spec, set.podSpec].flatMap((each) => listOf(each['imagePullSecrets']));
   return {
@@ -43,23 +125,37 @@ export function helperManifestOf(input: JobInput, name: string, member: PodMembe
     spec: {
       ...spec,
       ...(node === undefined ? placementOf(input, member !== undefined) : { nodeName: node }),
+      // With etcd's priority, even a dry run could evict other pods.
+      priorityClassName: null,
       imagePullSecrets: [...new Map(pullSecrets.map((each) => [partOf(each, 'name'), each])).values()],
       terminationGracePeriodSeconds: 1,
-      ...(member && { initContainers }),
-      containers: [
-        {
-          ...container,
-          env: [...listOf(container['env']), { name: HELPER_VARIABLE, value: '1' }],
-          volumeMounts: [...listOf(container['volumeMounts']), mount],
-        },
-      ],
+      ...(member !== undefined && image.kind !== 'etcd' && { initContainers }),
+      containers: [container],
       volumes: [...listOf(spec['volumes']), { name: mount.name, emptyDir: {} }],
     },
   };
 }
 
+function jobTemplateOf(input: HelperInput, { name, member, image }: HelperParts): Record<'metadata' | 'spec', JsonObject> {
+  const { paths, password } = etcdAccessOf(input);
+  const applet = image.kind === 'own' ? [BUSYBOX] : [];
+  const sleep = [...applet, 'sleep', LIFETIME_SECONDS].join(' ');
+  const command = [...applet, 'sh', '-c', `trap 'exit 0' TERM; ${sleep} & wait $!`];
+  // etcd's image keeps its user, so the mounted Secrets must be readable by any.
+  const assumed = image.kind === 'etcd' ? NON_ROOT : assumedOwnerOf(input);
+  const owner = runsAsImageUser(input) ? assumed : input.owner;
+  const job = jobOf({ ...input, owner, image: image.name }, { name, args: [], command, member, reads: true, retries: 0, paths, password });
+  return partOf(job, 'spec', 'template') as Record<'metadata' | 'spec', JsonObject>;
+}
+
+/** Without the binary, the screen says that the end of a raft log is lost. */
+function copyEtcdCommandOf({ sh, cp }: LentTools): string[] {
+  const copy = `${cp.join(' ')} "$(command -v etcd)" ${HELPER_DIRECTORY}/etcd`;
+  return [...sh, '-c', `PATH=$PATH:/usr/local/bin; ${REPORT_USER}; ${copy} || true`];
+}
+
 /** A new volume is created where its first pod runs. The helpers therefore spread as the etcd pods would. */
-function placementOf({ set }: JobInput, hasVolume: boolean): JsonObject {
+function placementOf({ set }: HelperInput, hasVolume: boolean): JsonObject {
   const { nodeSelector = null, affinity, topologySpreadConstraints } = set.podSpec;
   const nodeAffinity = partOf(affinity, 'nodeAffinity') ?? null;
   if (!hasVolume) return { nodeSelector, affinity: { nodeAffinity } };

@@ -1,196 +1,266 @@
-/** Starts the helper pods of a recovery, and runs tasks in them. */
+/** Keeps the helper pods of a recovery, each in the first image that can run this program, and runs tasks in them. */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
+import { isDeepStrictEqual } from 'node:util';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
+import { textOf } from '../../kubernetes/manifest-draft.ts';
+import { databaseOf } from '../../local-data/hold-link.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { refused } from '../../restore/errors.ts';
 import { etcdAccessOf, NODE } from '../../restore/plan/statefulset/jobs.ts';
-import type { JobInput, PodMember } from '../../restore/plan/statefulset/types.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { version } from '../../version.ts';
 import { Refusal } from '../decide/refusal.ts';
-import { HELPER_LABEL, helperManifestOf } from './helper-manifest.ts';
-import { conditionOf } from './pod-state.ts';
-import { poll, recreatePod } from './pods.ts';
-import { HELPER_DIRECTORY, type HelpedMember, RECEIVED_DATABASE, type TaskEvent, type TaskRequest } from './protocol.ts';
-import { databaseOf, type TASKS } from './tasks.ts';
+import { assumedOwnerOf, HELPER_LABEL, type HelperImage, type HelperInput, type Placement, runsAsImageUser } from './helper-manifest.ts';
+import { startHelperPod, UnfitImage } from './helper-pod.ts';
+import { recreatePod } from './pods.ts';
+import { DEFAULT_BASE_IMAGE, ProgramSender } from './program.ts';
+import { HELPER_DIRECTORY, type HelpedMember, PROTOCOL, type TaskEvent, type TaskRequest, type Transfer } from './protocol.ts';
+import type { TASKS } from './tasks.ts';
 
 type Tasks = typeof TASKS;
+type ResultOf<Name extends keyof Tasks> = Awaited<ReturnType<Tasks[Name]>>;
 
-/** A member in its own helper pod, or without its volume in the spare one. */
-export interface Helper {
-  readonly member: PodMember;
-  readonly pod: string;
+export interface HelperSettings {
+  readonly input: HelperInput;
+  /** The values of `--image` and `--base-image`. */
+  readonly images: Readonly<Record<'own' | 'base', string | undefined>>;
+  readonly request: Pick<TaskRequest, 'initialCluster' | 'arguments' | 'options'>;
 }
 
-/** The volume cannot be mounted. The message is the reason. */
-export class MountError extends WardenError {}
+interface RunningPod {
+  readonly pod: string;
+  /** The command that starts etcd-warden there. */
+  readonly program: readonly string[];
+  readonly hasVolume: boolean;
+}
 
-/** This covers pulling two images and attaching a disk. */
-const START_TIMEOUT_MS = 180_000;
-/** A cluster autoscaler may still add a node. */
-const UNSCHEDULABLE_MS = 30_000;
+/** A member in its own helper pod, or without its volume in the spare one. */
+export interface Helper extends RunningPod {
+  readonly member: PodMember;
+}
+
 /** No task outlasts its pod. */
 const TASK_TIMEOUT_MS = 6 * 3_600_000;
-const IMAGE_FAILURES = new Set(['ImagePullBackOff', 'ErrImageNeverPull', 'InvalidImageName', 'CreateContainerConfigError']);
-const IMAGE_HINT = `name the image of etcd-warden ${version} with --image; docs/kubernetes.md explains how to build it`;
+const SEND_TIMEOUT_MS = 30 * 60_000;
 const SPARE = '';
-/**
- * busybox cannot do this: a runtime may make the streams non-blocking. The sender stays until its input ends, because
- * the last output of a process that has exited can be dropped.
- */
-const SEND = 'fs.createReadStream(process.argv[1]).pipe(process.stdout); process.stdin.resume()';
-const RECEIVE = `const file = fs.openSync(process.argv[1], 'w'); let left = Number(process.argv[2]);
-  process.stdin.on('data', (chunk) => { fs.writeFileSync(file, chunk); if ((left -= chunk.length) <= 0) process.exit(); })`;
 
 export class Helpers {
   readonly #kubectl: Kubectl;
-  readonly #input: JobInput;
-  readonly #request: Pick<TaskRequest, 'initialCluster' | 'arguments' | 'options'>;
+  readonly #settings: HelperSettings;
   readonly #context: Pick<JobContext, 'signal' | 'progress'>;
-  /** By member. */
-  readonly #pods = new Map<string, { readonly name: string; readonly started: Promise<void> }>();
+  readonly #filesSecret: string;
+  readonly #sender = new ProgramSender();
+  /** By member: the helper, and the name of the pod that was last created for it. */
+  readonly #started = new Map<string, Promise<RunningPod>>();
+  readonly #names = new Map<string, string>();
+  /** Whether an image with etcd-warden has this release. One pod shows that for all. */
+  #ownImageCheck: Promise<unknown> | undefined;
 
-  constructor(
-    kubectl: Kubectl,
-    input: JobInput,
-    request: Pick<TaskRequest, 'initialCluster' | 'arguments' | 'options'>,
-    context: Pick<JobContext, 'signal' | 'progress'>,
-  ) {
-    [this.#kubectl, this.#input, this.#request, this.#context] = [kubectl, input, request, context];
+  constructor(kubectl: Kubectl, settings: HelperSettings, context: Pick<JobContext, 'signal' | 'progress'>) {
+    this.#kubectl = kubectl;
+    this.#settings = settings;
+    this.#context = context;
+    this.#filesSecret = newNameFor(settings.input.set.name);
   }
 
   /** Ends the helpers of earlier runs, and with them any task that still writes to a volume. */
   async removeEarlier(): Promise<void> {
-    const selector = `${HELPER_LABEL}=${this.#input.set.name}`;
+    const selector = `${HELPER_LABEL}=${this.#settings.input.set.name}`;
     // One on an unreachable node never ends. Its volume then counts as unknown.
     const remove = (type: string): Promise<unknown> =>
       this.#kubectl.run(['delete', type, '-l', selector, '--timeout=20s'], this.#context).catch(asError);
     await Promise.all([remove('pod'), remove('secret')]);
   }
 
+  /** Makes the files that the flags name available to the pods. */
+  async createFilesSecret(): Promise<void> {
+    const { signal } = this.#context;
+    const { files, set } = this.#settings.input;
+    if (files.length === 0) return;
+    const flags = files.map(({ key, path }) => `--from-file=${key}=${path}`);
+    const secret = await this.#kubectl.json(['create', 'secret', 'generic', this.#filesSecret, ...flags, '--dry-run=client'], { signal });
+    const metadata = { name: this.#filesSecret, labels: { [HELPER_LABEL]: set.name } };
+    await this.#kubectl.run(['create', '-f', '-'], { signal, input: { ...secret, metadata } });
+  }
+
   /** @throws MountError, or WardenError `refused` if no helper could run anywhere */
-  async open(member: PodMember, node?: string): Promise<Helper> {
-    return { member, pod: await this.#start(member, node) };
+  async open(member: PodMember, { node, isNewVolume = false }: Placement): Promise<Helper> {
+    return { ...(await this.#start(member, { node, isNewVolume })), member };
   }
 
   /** For work that needs no volume. */
-  async spare(member = this.#input.members[0]!): Promise<Helper> {
-    return { member, pod: await this.#start(undefined, undefined) };
+  async spare(member = this.#firstMember): Promise<Helper> {
+    return { ...(await this.#start(undefined, { node: undefined })), member };
   }
 
   /** Frees volumes, which may have to move to another node. */
   async close(members: readonly Pick<PodMember, 'name'>[], signal = this.#context.signal, ...flags: readonly string[]): Promise<void> {
-    const names = members.flatMap(({ name }) => this.#pods.get(name)?.name ?? []);
-    for (const { name } of members) this.#pods.delete(name);
-    if (names.length > 0) await this.#kubectl.run(['delete', 'pod', ...names, '--ignore-not-found', ...flags], { signal });
+    const keys = members.map(({ name }) => name);
+    for (const key of keys) this.#started.delete(key);
+    await this.#deletePods(keys, signal, flags);
   }
 
-  closeAll(signal: AbortSignal): Promise<void> {
-    return this.close([...this.#input.members, { name: SPARE }], signal, '--wait=false');
-  }
-
-  run<Name extends keyof Tasks>(helper: Helper, task: Name, input: Parameters<Tasks[Name]>[0]): Promise<Awaited<ReturnType<Tasks[Name]>>> {
-    return this.call(helper, task, input);
+  async closeAll(signal: AbortSignal): Promise<void> {
+    const removals: Promise<unknown>[] = [this.#deletePods([...this.#names.keys()], signal, ['--wait=false'])];
+    if (this.#settings.input.files.length > 0)
+      removals.push(this.#kubectl.run(['delete', 'secret', this.#filesSecret, '--ignore-not-found', '--wait=false'], { signal }));
+    await Promise.all(removals);
   }
 
   /** @throws WardenError the error of the task */
-  async call<Result>({ member, pod }: Helper, task: string, input: unknown): Promise<Result> {
-    const { signal, progress } = this.#context;
-    const { flags, image, members, set } = this.#input;
-    const access = flags.includes('--config') ? this.#input.access : etcdAccessOf(this.#input).flags;
-    const argv = [NODE, 'bin/etcd-warden', 'recover', '--quiet', ...flags, ...access];
-    const { child, failure } = this.#exec(pod, argv);
-    const helped = helpedOf(member, set.release, pod === this.#pods.get(SPARE)?.name);
-    const request: TaskRequest = { ...this.#request, task, input, member: helped, endpoints: members.map(clientUrlOf) };
-    child.stdin.write(`${JSON.stringify(request)}\n`);
+  async run<Name extends keyof Tasks>(
+    helper: Helper,
+    task: Name,
+    input: Parameters<Tasks[Name]>[0],
+    signal = this.#context.signal,
+  ): Promise<ResultOf<Name>> {
+    const { child, failure } = this.#execRecover(helper, [], signal);
+    child.stdin.write(`${JSON.stringify(this.#requestOf(helper, task, input))}\n`);
     let isStarted = false;
     try {
       for await (const line of createInterface({ input: child.stdout })) {
-        const event = line.startsWith('{"event":') ? (JSON.parse(line) as TaskEvent) : undefined;
-        isStarted ||= event !== undefined;
-        if (event?.event === 'result') return event.result as Result;
-        if (event?.event === 'hello' && event.version !== version)
-          throw refused(`the image ${image} has version ${event.version}, and this command has ${version}`, IMAGE_HINT);
-        if (event?.event === 'progress') progress(event.progress);
-        if (event?.event === 'restart') await recreatePod(this.#kubectl, member, signal).then(() => child.stdin.write('\n'));
-        if (event?.event !== 'error') continue;
-        const { code, message, hint } = event.error;
-        throw event.rule === undefined ? new WardenError(code, message, { hint }) : new Refusal(event.rule, message, hint ?? '', code);
+        if (!line.startsWith('{"event":')) continue;
+        isStarted = true;
+        const event = JSON.parse(line) as TaskEvent;
+        if (event.event === 'result') return event.result as ResultOf<Name>;
+        if (event.event === 'error') throw errorOf(event);
+        if (event.event === 'hello') requireThisRelease(event);
+        if (event.event === 'progress') this.#context.progress(event.progress);
+        if (event.event === 'restart') {
+          await recreatePod(this.#kubectl, helper.member, signal);
+          child.stdin.write('\n');
+        }
       }
     } finally {
       child.stdin.end();
     }
     signal.throwIfAborted();
     const reason = (await failure)?.message ?? 'it has exited';
-    if (isStarted) throw new WardenError('job-crashed', `the helper pod ${pod} has no result: ${reason}`);
-    throw refused(`\`recover\` does not start in the helper pod ${pod}: ${reason}`, `if ${image} is an earlier release, ${IMAGE_HINT}`);
+    if (isStarted) throw new WardenError('job-crashed', `the helper pod ${helper.pod} has no result: ${reason}`);
+    throw new UnfitImage(`\`recover\` does not start in the helper pod ${helper.pod}: ${reason}`);
   }
 
   /** Streams the database through the API server, so the pods need not reach each other, and this host stores nothing. */
   async sendDatabase(from: Helper, to: Helper, bytes: number): Promise<void> {
-    const sender = this.#exec(from.pod, [NODE, '-e', SEND, databaseOf(from.member)]);
-    const receiver = this.#exec(to.pod, [NODE, '-e', RECEIVE, RECEIVED_DATABASE, String(bytes)]);
+    const { signal } = this.#context;
+    const start = (helper: Helper, transfer: Transfer): ReturnType<Kubectl['spawn']> =>
+      this.#execRecover(helper, [JSON.stringify(transfer)], signal);
+    const sender = start(from, { send: databaseOf(from.member) });
+    const receiver = start(to, { receive: bytes });
     sender.child.stdout.pipe(receiver.child.stdin);
     receiver.child.stdout.resume();
     const failure = await Promise.race([receiver.failure, sender.failure]);
     for (const { child } of [sender, receiver]) child.kill();
-    this.#context.signal.throwIfAborted();
+    signal.throwIfAborted();
     if (failure !== undefined) throw failure;
   }
 
-  #exec(pod: string, argv: readonly string[]): ReturnType<Kubectl['spawn']> {
-    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(TASK_TIMEOUT_MS)]);
-    return this.#kubectl.spawn(['exec', pod, '-i', '-c', 'etcd-warden', '--', ...argv], signal);
+  get #firstMember(): PodMember {
+    return this.#settings.input.members[0]!;
   }
 
-  async #start(member: PodMember | undefined, node: string | undefined): Promise<string> {
+  #requestOf({ member, hasVolume }: Helper, task: string, input: unknown): TaskRequest {
+    const { set, members } = this.#settings.input;
+    const helped = helpedOf(member, set.release, !hasVolume);
+    const volumePath = member.mounts[0]!.path;
+    return { ...this.#settings.request, task, input, member: helped, volumePath, endpoints: members.map(clientUrlOf) };
+  }
+
+  #execRecover({ pod, program }: RunningPod, args: readonly string[], signal: AbortSignal): ReturnType<Kubectl['spawn']> {
+    const { input } = this.#settings;
+    const access = input.flags.includes('--config') ? input.access : etcdAccessOf(input).flags;
+    return this.#exec(pod, [...program, 'recover', ...args, '--quiet', ...input.flags, ...access], signal, TASK_TIMEOUT_MS);
+  }
+
+  #exec(pod: string, argv: readonly string[], signal: AbortSignal, timeoutMs: number): ReturnType<Kubectl['spawn']> {
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+    return this.#kubectl.spawn(['exec', pod, '-i', '-c', 'etcd-warden', '--', ...argv], limited);
+  }
+
+  async #deletePods(keys: readonly string[], signal: AbortSignal, flags: readonly string[] = []): Promise<void> {
+    const names = keys.flatMap((key) => this.#names.get(key) ?? []);
+    if (names.length > 0) await this.#kubectl.run(['delete', 'pod', ...names, '--ignore-not-found', ...flags], { signal });
+    for (const key of keys) this.#names.delete(key);
+  }
+
+  #start(member: PodMember | undefined, placement: Placement): Promise<RunningPod> {
     const key = member?.name ?? SPARE;
-    if (!this.#pods.has(key)) {
-      const name = `${member?.pod.name ?? this.#input.set.name}-recover-${randomBytes(3).toString('hex')}`;
-      this.#pods.set(key, { name, started: this.#create(name, helperManifestOf(this.#input, name, member, node)) });
-    }
-    const { name, started } = this.#pods.get(key)!;
-    await started;
-    return name;
+    const started = this.#started.get(key) ?? this.#startInAnyImage(member, placement);
+    this.#started.set(key, started);
+    return started;
   }
 
-  async #create(name: string, manifest: JsonObject): Promise<void> {
-    const { signal } = this.#context;
-    const kubectl = this.#kubectl;
-    await kubectl.run(['create', '--validate=false', '-f', '-'], { signal, input: manifest });
-    const startedMs = performance.now();
-    const isRunning = async (): Promise<boolean> => {
-      const [pod] = await kubectl.get([`pod/${name}`], signal);
-      const containers = ['initContainerStatuses', 'containerStatuses'].flatMap((field) => listOf(partOf(pod, 'status', field)));
-      for (const container of containers) {
-        const {
-          reason,
-          message,
-          exitCode = 0,
-        } = (partOf(container, 'state', 'waiting') ?? partOf(container, 'state', 'terminated') ?? {}) as JsonObject;
-        if (IMAGE_FAILURES.has(textOf(reason)) || exitCode !== 0)
-          throw refused(
-            `a helper pod cannot run the image ${textOf(partOf(container, 'image'))}: ${textOf(message) || textOf(reason)}`,
-            partOf(container, 'name') === 'etcd' ? 'the etcd pods need this image too: correct it in the StatefulSet' : IMAGE_HINT,
-          );
+  async #startInAnyImage(member: PodMember | undefined, placement: Placement): Promise<RunningPod> {
+    const failures: string[] = [];
+    for (const image of imagesOf(this.#settings)) {
+      try {
+        return await this.#startIn(image, member, placement);
+      } catch (error) {
+        this.#context.signal.throwIfAborted();
+        if (!(error instanceof UnfitImage)) throw error;
+        failures.push(`the image ${image.name}: ${error.message}`);
       }
-      const isStuck = conditionOf(pod, 'PodScheduled') === 'False' && performance.now() - startedMs > UNSCHEDULABLE_MS;
-      const phase = partOf(pod, 'status', 'phase');
-      if (isStuck || phase === 'Failed' || pod === undefined) throw await this.#explain(name, pod);
-      return phase === 'Running';
-    };
-    if (!(await poll(isRunning, START_TIMEOUT_MS, signal))) throw await this.#explain(name, undefined);
+    }
+    const hint =
+      this.#settings.images.own === undefined
+        ? `name a copy of ${DEFAULT_BASE_IMAGE} that the nodes can pull with --base-image, or an image of etcd-warden ${version} with --image`
+        : `name an image of etcd-warden ${version}, or omit --image: this program is then sent into the pods`;
+    throw refused(`a helper pod cannot run ${failures.join('; nor ')}`, hint);
   }
 
-  async #explain(name: string, pod: JsonObject | undefined): Promise<MountError> {
-    const selector = `--field-selector=involvedObject.name=${name},type=Warning`;
-    const events = await this.#kubectl.get(['events', selector], this.#context.signal).catch(() => []);
-    const reason = conditionOf(pod, 'PodScheduled', 'message') || textOf(partOf(pod, 'status', 'message') ?? events.at(-1)?.['message']);
-    return new MountError('timeout', `the helper pod ${name} does not start (${reason || 'its node does not report'})`);
+  async #startIn(image: HelperImage, member: PodMember | undefined, placement: Placement): Promise<RunningPod> {
+    const { signal, progress } = this.#context;
+    const pod = await this.#createAsEtcdUser(image, member, placement);
+    const helper = { pod, hasVolume: member !== undefined, member: member ?? this.#firstMember };
+    if (image.kind === 'own') {
+      const program = [NODE, 'bin/etcd-warden'];
+      this.#ownImageCheck ??= this.run({ ...helper, program }, 'ping', undefined);
+      await this.#ownImageCheck;
+      return { ...helper, program };
+    }
+    progress({ step: 'look', message: `sending etcd-warden into the helper pods, which run ${image.name}` });
+    const program = await this.#sender.send((argv) => this.#exec(pod, argv, signal, SEND_TIMEOUT_MS));
+    await this.run({ ...helper, program }, 'ping', undefined);
+    return { ...helper, program };
   }
+
+  /** Only a pod shows the user of etcd's image. If that is not the assumed one, the pod is created again. @returns its name */
+  async #createAsEtcdUser(image: HelperImage, member: PodMember | undefined, placement: Placement): Promise<string> {
+    const { signal } = this.#context;
+    const key = member?.name ?? SPARE;
+    let input = { ...this.#settings.input, filesSecret: this.#filesSecret };
+    for (;;) {
+      await this.#deletePods([key], signal);
+      const name = newNameFor(member?.pod.name ?? input.set.name);
+      this.#names.set(key, name);
+      const owner = await startHelperPod(this.#kubectl, input, { ...placement, name, image, member }, signal);
+      const isOtherUser = runsAsImageUser(input) && owner !== undefined && !isDeepStrictEqual(owner, assumedOwnerOf(input));
+      if (!isOtherUser) return name;
+      input = { ...input, owner };
+    }
+  }
+}
+
+/** Returns the images to try. Those that are on the nodes already come first. */
+function imagesOf({ images, input: { set, warden } }: HelperSettings): HelperImage[] {
+  if (images.own !== undefined) return [{ kind: 'own', name: images.own }];
+  const installed: HelperImage[] = warden === undefined ? [] : [{ kind: 'own', name: warden.image }];
+  return [...installed, { kind: 'etcd', name: textOf(set.container['image']) }, { kind: 'base', name: images.base ?? DEFAULT_BASE_IMAGE }];
+}
+
+function newNameFor(owner: string): string {
+  return `${owner}-recover-${randomBytes(3).toString('hex')}`;
+}
+
+function requireThisRelease(hello: Extract<TaskEvent, { event: 'hello' }>): void {
+  if (hello.version !== version) throw new UnfitImage(`it has version ${hello.version}, and this command has ${version}`);
+  if (hello.protocol !== PROTOCOL) throw new UnfitImage(`it has another build of version ${version}`);
+}
+
+function errorOf({ error: { code, message, hint }, rule }: Extract<TaskEvent, { event: 'error' }>): WardenError {
+  return rule === undefined ? new WardenError(code, message, { hint }) : new Refusal(rule, message, hint ?? '', code);
 }
 
 /** A pod may advertise only its IP address, which changes. Its name is in the peer URL. */

@@ -1,21 +1,26 @@
 /**
- * Controls the etcd of another pod through the volume that both pods mount, so that no chart has to change. etcd cannot
- * start while `member` is a dangling link. With a WAL, it takes its IDs from there and ignores its `initial-*` settings.
+ * Controls the etcd of another pod through the volume that both pods mount, so that no chart has to change. etcd panics
+ * while its database is a dangling link. With a WAL, it takes its IDs from there and ignores its `initial-*` settings.
+ *
+ * Bitnami's scripts empty the data directory and add a voter if `member/snap` is missing, or if etcd logs a fatal error.
+ * A held volume shows them neither.
  */
-import { lstat, mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { canRename, type DataPaths } from '../../local-data/data-dir.ts';
-import { exists } from '../../local-data/files.ts';
+import { canRename, type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { exists, moveFile } from '../../local-data/files.ts';
+import { databaseOf, HOLD_TARGET, isHoldLink } from '../../local-data/hold-link.ts';
 import { stampOf } from '../../local-data/moved-away.ts';
 import { Renames } from '../../local-data/renames.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 
-/** `ls -l` shows it. */
-const HOLD_TARGET = 'held-by-etcd-warden-recover/member';
+export async function isHeld(paths: DataPaths): Promise<boolean> {
+  return (await isHoldLink(databaseOf(paths))) || isHeldByEarlierRelease(paths);
+}
 
-export async function isHeld({ dataDir }: DataPaths): Promise<boolean> {
-  const member = join(dataDir, 'member');
-  return (await lstat(member).catch(() => undefined))?.isSymbolicLink() === true && !(await exists(member));
+/** Release 1.1 made `member` itself the link. */
+function isHeldByEarlierRelease({ dataDir }: DataPaths): Promise<boolean> {
+  return isHoldLink(join(dataDir, 'member'));
 }
 
 /** Moves the data aside. An etcd that has it open keeps running, but no other can start. */
@@ -28,24 +33,40 @@ export async function holdVolume(paths: DataPaths, now: Date): Promise<void> {
     // Bitnami's scripts keep the old member ID in the data directory, and delete all of it if that member was removed.
     const old = hasFiles && (await canRename(dataDir)) ? dataDir : member;
     if (await exists(old)) await new Renames('the old data was being moved away').setAside(old, `${old}.replaced-${stampOf(now)}`);
-    await mkdir(dataDir, { recursive: true, mode: 0o700 });
-    await symlink(HOLD_TARGET, member).catch((error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    await placeLink(paths).catch((error: unknown) => {
+      if (!['EEXIST', 'ENOTEMPTY'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     });
   }
   for (const directory of [dataDir, dirname(dataDir)]) await syncDirectory(directory);
+}
+
+async function placeLink(paths: DataPaths): Promise<void> {
+  const member = join(paths.dataDir, 'member');
+  const staged = `${member}.new`;
+  await rm(staged, { recursive: true, force: true });
+  await mkdir(join(staged, 'snap'), { recursive: true, mode: 0o700 });
+  await symlink(HOLD_TARGET, join(staged, 'snap/db'));
+  for (const directory of [join(staged, 'snap'), staged]) await syncDirectory(directory);
+  if (await isHeldByEarlierRelease(paths)) await rm(member);
+  await rename(staged, member);
 }
 
 /** @param writeWal writes the WAL with which etcd starts next into a directory */
 export async function releaseVolume(paths: DataPaths, writeWal?: (directory: string) => Promise<void>): Promise<void> {
   if (!(await isHeld(paths))) return;
   const member = join(paths.dataDir, 'member');
-  const staged = `${member}.new`;
-  if (writeWal === undefined) return rm(member);
-  const walDir = paths.walDir ?? join(staged, 'wal');
-  for (const directory of [staged, walDir]) await mkdir(directory, { recursive: true, mode: 0o700 });
-  await writeWal(walDir);
-  await rm(member);
-  await rename(staged, member);
+  // No etcd has ever run on this directory.
+  if (writeWal === undefined) return rm(member, { recursive: true });
+  if (await isHeldByEarlierRelease(paths)) await placeLink(paths);
+  await mkdir(walDirectoryOf(paths), { recursive: true, mode: 0o700 });
+  await writeWal(walDirectoryOf(paths));
   for (const directory of [member, paths.dataDir]) await syncDirectory(directory);
+  await rm(databaseOf(paths));
+  await syncDirectory(join(member, 'snap'));
+}
+
+/** A pod of an older Bitnami chart that finds this file deletes its data. The file says that its member was removed. */
+export async function setRemovalLogAside({ dataDir }: DataPaths): Promise<void> {
+  const path = join(dirname(dataDir), 'member_removal.log');
+  if (await exists(path)) await moveFile(path, `${path}.before-restore`);
 }

@@ -6,14 +6,16 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
+import type { RestoreRecord } from '../../format/types.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../kubernetes/types.ts';
-import type { LossAccount } from '../../loss/types.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
+import { omissionsOf } from '../../restore/loss/source.ts';
 import { wait } from '../../util/waiting.ts';
-import type { RunProgress } from '../decide/types.ts';
+import type { Histories, PastPodRun } from '../decide/pods/types.ts';
 import type { BuiltCluster } from '../succession.ts';
-import type { BuiltDatabase, VolumeBefore } from './tasks.ts';
+import type { Rebuild } from '../types.ts';
+import type { BuiltDatabase } from './protocol.ts';
 
 export const JOURNAL_SCHEMA = 1;
 const RENEW_MS = 5_000;
@@ -21,8 +23,7 @@ const RENEW_MS = 5_000;
 const GIVE_UP_MS = 20_000;
 const EXPIRY_MS = 30_000;
 
-export interface PodJournal extends RunProgress, BuiltCluster {
-  loss?: LossAccount;
+export interface PodJournal extends PastPodRun, BuiltCluster {
   readonly schema: number;
   readonly stamp: string;
   /** A StatefulSet that is created again with the same name does not inherit the journal. */
@@ -30,29 +31,42 @@ export interface PodJournal extends RunProgress, BuiltCluster {
   /** A StatefulSet without replicas does not show its members. */
   readonly initialCluster: string;
   readonly replicas: number;
-  /** The member on whose volume the database is built. */
-  readonly builder: string;
-  /** The other members whose data was found to be older. */
+  readonly rebuild: Rebuild;
+  /** The members whose data was compared. Only release 1.1 reads it. */
   readonly compared: readonly string[];
-  /** The values of `--lost`. They may name a node, which no pod shows any more once it is stopped. */
-  readonly lostAs: readonly string[];
   /** The name of the cluster in the stores. */
   readonly cluster: string;
-  readonly hasStores: boolean;
-  /** The `persistentVolumeClaimRetentionPolicy` to put back. */
   retention?: Json | undefined;
-  /** The GitOps objects that this recovery has paused, and has to resume. */
-  paused: readonly string[];
-  /** By member. It is set before any data is moved. */
-  before?: Readonly<Record<string, VolumeBefore>>;
+  restoreRecord?: RestoreRecord;
   database?: BuiltDatabase;
   ownKeyCount?: number;
-  /** The members that have their new data, with the paths of the old data. */
-  oldData: Record<string, readonly string[]>;
   /** The PersistentVolumes of lost members, which were released but not deleted. */
   retained: readonly string[];
-  /** Set before the pods start. Clients may have written to the new cluster since. */
-  mayHaveServed?: boolean;
+}
+
+/** Release 1.1 wrote neither of these fields. */
+type StoredJournal = Omit<PodJournal, 'mode' | 'histories'> & Partial<Pick<PodJournal, 'histories'>>;
+
+/** Returns what the step `restore` has recorded, for the steps after it. */
+export function builtOf({ restoreRecord, database }: PodJournal): Required<Pick<PodJournal, 'restoreRecord' | 'database'>> {
+  if (restoreRecord === undefined || database === undefined) throw new TypeError('the new data has not been built');
+  return { restoreRecord, database };
+}
+
+/** @throws WardenError `newer-schema` */
+function parseJournal(text: string, object: string): PodJournal {
+  const stored = JSON.parse(text) as StoredJournal;
+  if (stored.schema === JOURNAL_SCHEMA) return { ...stored, mode: 'rebuild', histories: stored.histories ?? assumedHistoriesOf(stored) };
+  throw new WardenError('newer-schema', `${object} has schema ${stored.schema}, and this release knows only ${JOURNAL_SCHEMA}`, {
+    hint: 'use the release of etcd-warden that started that recovery',
+  });
+}
+
+function assumedHistoriesOf({ rebuild }: StoredJournal): Histories {
+  const { source, revision } = rebuild;
+  const kept = { kind: source.kind, name: 'id' in source ? source.id : source.path, revision };
+  const later = { certainty: 'unknown', message: 'all writes that this data lacks, if there were any' } as const;
+  return { kept, others: [], omissions: [...omissionsOf(rebuild), later] };
 }
 
 export class JournalStore {
@@ -64,7 +78,8 @@ export class JournalStore {
   readonly #holder = `${hostname()} (process ${process.pid}, ${randomBytes(4).toString('hex')})`;
   #timer: NodeJS.Timeout | undefined;
   #expiry: NodeJS.Timeout | undefined;
-  #hasJournal = false;
+  /** Until it was read, the ConfigMap may have one, and must not be deleted. */
+  #hasJournal = true;
 
   constructor(kubectl: Kubectl, set: string, signal: AbortSignal) {
     this.#kubectl = kubectl;
@@ -77,20 +92,21 @@ export class JournalStore {
   }
 
   /** @throws WardenError `newer-schema` */
-  async read(): Promise<PodJournal | undefined> {
-    const text = (await this.#get())?.journal ?? '';
-    this.#hasJournal = text !== '';
-    const journal = text === '' ? undefined : (JSON.parse(text) as PodJournal);
-    if (journal === undefined || journal.schema === JOURNAL_SCHEMA) return journal;
-    throw new WardenError('newer-schema', `${this.object} has schema ${journal.schema}, and this release knows only ${JOURNAL_SCHEMA}`, {
-      hint: 'use the release of etcd-warden that started that recovery',
-    });
+  async read(uid: string): Promise<Record<'journal' | 'retired', PodJournal | undefined>> {
+    const { journal = '', retired = '' } = (await this.#get()) ?? {};
+    this.#hasJournal = journal !== '' || retired !== '';
+    const ofThisSet = (text: string): PodJournal | undefined => {
+      const parsed = text === '' ? undefined : parseJournal(text, this.object);
+      return parsed?.uid === uid ? parsed : undefined;
+    };
+    return { journal: ofThisSet(journal), retired: ofThisSet(retired) };
   }
 
   /** @throws WardenError `locked` */
   async lock(progress: JobContext['progress']): Promise<void> {
     const { signal } = this;
     const seen = await this.#get();
+    this.#hasJournal = seen !== undefined;
     const locked = (holder: string | undefined): WardenError =>
       new WardenError('locked', `another \`recover\` is working on this StatefulSet${holder ? `, on ${holder}` : ''}`, {
         hint: 'wait until it has finished, or stop it there',
@@ -122,6 +138,11 @@ export class JournalStore {
     await this.#renew({ journal: JSON.stringify(journal) });
   }
 
+  /** No later run acts on it, but it still shows where the old data is. */
+  async retire(journal: PodJournal): Promise<void> {
+    await this.#renew({ journal: '', retired: JSON.stringify(journal) });
+  }
+
   /** It also works after Ctrl-C. A lock that stays expires. */
   async unlock(signal: AbortSignal): Promise<void> {
     if (this.#timer === undefined) return;
@@ -143,9 +164,9 @@ export class JournalStore {
     return this.#kubectl.run(['patch', this.object, '--type=json', '-p', patch], { signal });
   }
 
-  async #get(): Promise<Record<'holder' | 'renewed' | 'journal', string> | undefined> {
+  async #get(): Promise<Record<'holder' | 'renewed' | 'journal' | 'retired', string> | undefined> {
     const [found] = await this.#kubectl.get([this.object], this.signal);
     const field = (name: string): string => textOf(partOf(found, 'data', name));
-    return found && { holder: field('holder'), renewed: field('renewed'), journal: field('journal') };
+    return found && { holder: field('holder'), renewed: field('renewed'), journal: field('journal'), retired: field('retired') };
   }
 }

@@ -1,4 +1,5 @@
 /** Reads what Kubernetes knows about the pods, nodes and PVCs of the members. */
+import { stripVTControlCharacters } from 'node:util';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
 import { START_REMEDIES } from '../../etcd/log/remedies.ts';
 import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
@@ -6,7 +7,7 @@ import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
-import type { Volume } from '../decide/pods.ts';
+import type { PodFacts, Volume } from '../decide/pods/types.ts';
 import type { GatheredFacts } from '../decide/types.ts';
 
 export interface PodState {
@@ -25,6 +26,8 @@ export interface PodState {
   readonly volume: Volume | undefined;
 }
 
+export type ExaminedPod = Omit<PodState, 'volume'> & PodFacts;
+
 /** The data is intact after these failures, and new data would fail in the same way. */
 const FAULTS: ReadonlySet<string | undefined> = new Set([
   'setting-conflict',
@@ -35,6 +38,10 @@ const FAULTS: ReadonlySet<string | undefined> = new Set([
   'certificate-unusable',
   'binary-too-old',
 ] satisfies (keyof typeof START_REMEDIES)[]);
+
+/** The kubelet keeps trying, but only an operator can end these. */
+const START_ERRORS = new Set(['ImagePullBackOff', 'ErrImageNeverPull', 'InvalidImageName', 'CreateContainerConfigError']);
+const MAX_LINE_LENGTH = 400;
 
 export async function readPodStates(
   kubectl: Kubectl,
@@ -58,7 +65,7 @@ export async function readPodStates(
     const pod = find('Pod', member.pod.name);
     const claims = member.mounts.map(({ claim }) => find('PersistentVolumeClaim', claim)).filter((claim) => claim !== undefined);
     const node = nodeOf(pod);
-    const container = listOf(partOf(pod, 'status', 'containerStatuses')).find((each) => partOf(each, 'name') === set.container['name']);
+    const container = containerOf(pod, set);
     const bound = claims.filter((claim) => partOf(claim, 'spec', 'volumeName') !== undefined).length;
     const isPartial = bound > 0 && bound < member.mounts.length;
     const itsNode = nodes.find((each) => nameOf(each) === node);
@@ -105,17 +112,47 @@ export async function diagnosePod(kubectl: Kubectl, state: PodState, signal: Abo
   const { pod, container, member } = state;
   const { name } = member.pod;
   if (pod === undefined || isRunning(state)) return { fault: undefined };
-  if (['state', 'lastState'].some((field) => partOf(container, field, 'terminated', 'reason') === 'OOMKilled'))
-    return { fault: { message: 'its etcd is killed for memory', fix: 'raise the memory limit of the container' } };
   const status = statusOf(state);
-  if (status !== 'CrashLoopBackOff' && partOf(container, 'state', 'terminated') === undefined)
-    return {
-      fault: { message: `its pod has not started (${status})`, fix: `wait, or see why with \`${kubectl.line('describe', 'pod', name)}\`` },
-    };
-  const log = await kubectl.run(['logs', name, '-c', textOf(partOf(container, 'name')), '--tail=200'], { signal }).catch(() => '');
-  const { exit } = lastRunOf(log.split('\n'));
-  if (exit?.code === 'disk-full')
-    return { fault: { message: 'its volume is full', fix: 'enlarge the PVC, or remove other files from it' } };
-  if (exit?.cause === undefined || !FAULTS.has(exit.cause)) return { fault: undefined };
-  return { fault: { message: `its etcd exits with "${exit.text}"`, fix: START_REMEDIES[exit.cause].replace(/\.$/, '') } };
+  const hasExited = status === 'CrashLoopBackOff' || partOf(container, 'state', 'terminated') !== undefined;
+  if (!hasExited) {
+    const fix = `wait, or see why with \`${kubectl.line('describe', 'pod', name)}\``;
+    return { fault: { message: `its pod has not started (${status})`, fix } };
+  }
+  const { message, fix } = await readLastExit(kubectl, name, container, signal);
+  return { fault: fix === undefined ? undefined : { message, fix } };
+}
+
+/** @returns a `fix` if neither a restart nor new data would help */
+export async function readLastExit(
+  kubectl: Kubectl,
+  pod: string,
+  container: Json | undefined,
+  signal: AbortSignal,
+): Promise<{ readonly message: string; readonly fix?: string }> {
+  if (['state', 'lastState'].some((field) => partOf(container, field, 'terminated', 'reason') === 'OOMKilled'))
+    return { message: 'its etcd is killed for memory', fix: 'raise the memory limit of the container' };
+  const log = await kubectl.run(['logs', pod, '-c', textOf(partOf(container, 'name')), '--tail=200'], { signal }).catch(() => '');
+  const lines = log.trim().split('\n');
+  const { exit } = lastRunOf(lines);
+  if (exit === undefined) {
+    // A chart's script can fail before it starts etcd.
+    const last = stripVTControlCharacters(lines.at(-1) ?? '').slice(0, MAX_LINE_LENGTH);
+    return { message: last === '' ? 'its container keeps exiting' : `its container exits after ${JSON.stringify(last)}` };
+  }
+  if (exit.code === 'disk-full') return { message: 'its volume is full', fix: 'enlarge the PVC, or remove other files from it' };
+  const message = `its etcd exits with "${exit.text}"`;
+  if (exit.cause === undefined || !FAULTS.has(exit.cause)) return { message };
+  return { message, fix: START_REMEDIES[exit.cause].replace(/\.$/, '') };
+}
+
+/** Returns the status of the etcd container. */
+export function containerOf(pod: JsonObject | undefined, set: EtcdStatefulSet): Json | undefined {
+  return listOf(partOf(pod, 'status', 'containerStatuses')).find((each) => partOf(each, 'name') === set.container['name']);
+}
+
+/** @returns why the kubelet cannot create the container with this status */
+export function findStartError(container: Json | undefined): string | undefined {
+  const reason = textOf(partOf(container, 'state', 'waiting', 'reason'));
+  if (!START_ERRORS.has(reason)) return undefined;
+  return textOf(partOf(container, 'state', 'waiting', 'message')) || reason;
 }

@@ -6,6 +6,7 @@ import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import { refused } from '../../restore/errors.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 
 const POLL_MS = 500;
@@ -30,34 +31,36 @@ export async function listPods(kubectl: Kubectl, members: readonly PodMember[], 
   );
 }
 
-/** Only for pods whose node is off: nothing confirms that their processes have exited. */
-export async function forgetPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<void> {
-  for (const { pod } of members)
-    await kubectl.run(['delete', 'pod', pod.name, '--force', '--ignore-not-found', '--wait=false'], { signal });
+interface Stop {
+  readonly all: readonly PodMember[];
+  /** Their nodes are off, so nothing confirms that their processes have exited. */
+  readonly lost: readonly PodMember[];
+  readonly timeoutMs: number | undefined;
 }
 
 /** Returns when no pod is left. */
-export async function stopPods(
-  kubectl: Kubectl,
-  set: EtcdStatefulSet,
-  { all, lost }: Record<'all' | 'lost', readonly PodMember[]>,
-  signal: AbortSignal,
-): Promise<void> {
+export async function stopPods(kubectl: Kubectl, set: EtcdStatefulSet, stop: Stop, signal: AbortSignal): Promise<void> {
+  const { all, lost, timeoutMs = STOP_TIMEOUT_MS } = stop;
+  const remove = async (pods: readonly JsonObject[], ...flags: readonly string[]): Promise<void> => {
+    if (pods.length > 0)
+      await kubectl.run(['delete', 'pod', ...pods.map(nameOf), '--ignore-not-found', '--wait=false', ...flags], { signal });
+  };
+  const isLost = (pod: JsonObject): boolean => lost.some((member) => member.pod.name === nameOf(pod));
   await scale(kubectl, set, 0, signal);
-  let left: string[] = [];
+  let left: JsonObject[] = [];
+  // Each round deletes again, because a controller that has not seen the new size yet creates the pod again.
   const isStopped = async (): Promise<boolean> => {
-    left = (await listPods(kubectl, all, signal)).map(nameOf);
-    // The controller may not have seen the new size yet, and creates the pod again.
-    await forgetPods(
-      kubectl,
-      lost.filter(({ pod }) => left.includes(pod.name)),
-      signal,
-    );
     await requireScaledDown(kubectl, set, signal);
+    left = await listPods(kubectl, all, signal);
+    // With OrderedReady, the controller deletes no pod while an earlier one is not ready.
+    await remove(left.filter((pod) => partOf(pod, 'metadata', 'deletionTimestamp') === undefined));
+    await remove(left.filter(isLost), '--force');
     return left.length === 0;
   };
-  if (await poll(isStopped, STOP_TIMEOUT_MS, signal)) return;
-  throw new WardenError('timeout', `${left.join(', ')} did not stop`, { hint: 'if its node is off and stays off, name it in --lost' });
+  if (await poll(isStopped, timeoutMs, signal)) return;
+  throw new WardenError('timeout', `${left.map(nameOf).join(', ')} did not stop within ${formatDurationShort(timeoutMs)}`, {
+    hint: 'raise --timeout. If its node is off and stays off, name it in --lost',
+  });
 }
 
 export async function requireScaledDown(kubectl: Kubectl, { name }: EtcdStatefulSet, signal: AbortSignal): Promise<void> {

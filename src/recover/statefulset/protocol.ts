@@ -2,7 +2,11 @@
  * How `recover` talks to its helper pods: `kubectl exec` starts `recover` there, which reads one request and writes
  * events, each as a line of JSON. The task ends when its input does, so it does not outlive the command that started it.
  */
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
+import { pipeline } from 'node:stream/promises';
 import type { ProgressEvent } from '../../context.ts';
 import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
@@ -11,6 +15,8 @@ import { Refusal, type Rule } from '../decide/refusal.ts';
 
 /** Makes `recover` serve a task. */
 export const HELPER_VARIABLE = 'RECOVER_HELPER';
+/** Builds of one version can differ in their tasks. Raise this when a task changes. */
+export const PROTOCOL = 2;
 /** An emptyDir with the etcd binary, and for copies of the database. */
 export const HELPER_DIRECTORY = '/recover';
 export const RECEIVED_DATABASE = `${HELPER_DIRECTORY}/received.db`;
@@ -26,10 +32,18 @@ export interface HelpedMember extends DataPaths {
   readonly etcdVersion: string | undefined;
 }
 
+/** The database that one pod has built, and that all others get. */
+export interface BuiltDatabase {
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
 export interface TaskRequest {
   readonly task: string;
   readonly input: unknown;
   readonly member: HelpedMember;
+  /** Where the PVC of its data directory is mounted. */
+  readonly volumePath: string;
   readonly initialCluster: string;
   readonly endpoints: readonly string[];
   /** What the operator gave for the source and its content. */
@@ -38,7 +52,7 @@ export interface TaskRequest {
 }
 
 export type TaskEvent =
-  | { readonly event: 'hello'; readonly version: string }
+  | { readonly event: 'hello'; readonly version: string; readonly protocol?: number }
   | { readonly event: 'progress'; readonly progress: ProgressEvent }
   /** The etcd pod has to be deleted. An empty line confirms that its process has exited. */
   | { readonly event: 'restart' }
@@ -75,7 +89,7 @@ export async function serveTask(signal: AbortSignal, run: (request: TaskRequest,
       channel.signal.throwIfAborted();
     },
   };
-  send({ event: 'hello', version });
+  send({ event: 'hello', version, protocol: PROTOCOL });
   try {
     send({ event: 'result', result: await run(JSON.parse(String((await lines.next()).value)) as TaskRequest, channel) });
   } catch (error) {
@@ -83,4 +97,23 @@ export async function serveTask(signal: AbortSignal, run: (request: TaskRequest,
   }
   // Container runtimes can drop the last output of a process that has exited.
   await lines.next();
+}
+
+/** A database travels as it is. Its request is therefore an argument of `recover`, in JSON. */
+export type Transfer = { readonly send: string } | { readonly receive: number };
+
+export async function serveTransfer(transfer: Transfer, signal: AbortSignal): Promise<void> {
+  if ('receive' in transfer) return writeFile(RECEIVED_DATABASE, readInput(transfer.receive), { signal });
+  await pipeline(createReadStream(transfer.send), process.stdout, { end: false, signal });
+  // Container runtimes can drop the last output of a process that has exited.
+  await once(process.stdin.resume(), 'end', { signal });
+}
+
+async function* readInput(bytes: number): AsyncGenerator<Buffer> {
+  let left = bytes;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    yield chunk;
+    left -= chunk.length;
+    if (left <= 0) return;
+  }
 }

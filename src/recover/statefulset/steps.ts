@@ -1,276 +1,207 @@
-/** The steps that rebuild the cluster of a StatefulSet, and those that take that back. A restore plan has the same names. */
-import type { JobContext } from '../../context.ts';
+/** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/order.ts` orders them. */
 import { WardenError } from '../../errors.ts';
 import { partOf } from '../../kubernetes/manifest-draft.ts';
+import type { LossAccount } from '../../loss/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
-import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import type { GitOps } from '../../restore/plan/statefulset/gitops.ts';
-import { findOvertaker, type PodFacts } from '../decide/pods.ts';
+import { yieldsToQuorum } from '../decide/gates.ts';
+import type { RebuildStepName, UndoStepName } from '../decide/pods/order.ts';
+import { contentOf } from '../decide/pods/progress.ts';
+import type { VolumeBefore } from '../decide/pods/types.ts';
+import { findOvertaker, needsNewPvc } from '../decide/pods/volumes.ts';
 import { Refusal } from '../decide/refusal.ts';
 import { successorOf } from '../rebuild.ts';
-import { successionsFor } from '../succession.ts';
+import type { RecoveryStep, StepWork } from '../run/runner.ts';
+import { addSuccessions } from '../succession.ts';
 import { isPaused, labelOf, setPaused } from './gitops.ts';
-import type { Helper, Helpers } from './helpers.ts';
-import type { PodJournal } from './journal.ts';
-import type { PodState } from './pod-state.ts';
+import type { Helper } from './helpers.ts';
+import { builtOf, type PodJournal } from './journal.ts';
+import { podNamed } from './plan.ts';
+import type { ExaminedPod } from './pod-state.ts';
 import { createClaims, listPods, releaseClaims, requireScaledDown, retainVolumes, scale, stopPods } from './pods.ts';
+import type { Session } from './session.ts';
+import { whileStarting } from './start-watch.ts';
 
-export type ExaminedPod = Omit<PodState, 'volume'> & PodFacts;
-
-export interface PodRun extends Pick<JobContext, 'signal' | 'progress' | 'now'> {
-  readonly kubectl: Kubectl;
-  readonly set: EtcdStatefulSet;
-  readonly helpers: Helpers;
+export interface PodRun extends Session {
+  /** As the screen has shown them. */
   readonly pods: readonly ExaminedPod[];
-  /** Those of this cluster that can be paused. */
-  readonly gitOps: readonly GitOps[];
-  /** As it was when this run started. */
-  readonly earlier: Pick<PodJournal, 'retention' | 'paused'> | undefined;
-  readonly save: (journal: PodJournal) => Promise<void>;
+  readonly loss: LossAccount;
 }
 
-export interface PodStep {
-  readonly name: string;
-  readonly title: string;
-  /** It runs again if the process is killed before the journal has recorded it. */
-  readonly run: (journal: PodJournal) => Promise<readonly StepNote[]>;
-}
+export type PodStep = RecoveryStep<PodJournal, PodRun>;
+type Work = StepWork<PodJournal, PodRun>;
 
-/** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
-export const STOPPING_STEPS = ['pause-gitops', 'keep-claims', 'stop-etcd', 'replace-claims'].flatMap((name) => [name, `undo-${name}`]);
+const RETENTION_TITLE = 'put the retention policy of the PVCs back';
 
-export function rebuildSteps(
-  run: PodRun,
-  { builder, rebuild, hasStores }: Pick<PodJournal, 'builder' | 'rebuild' | 'hasStores'>,
-): PodStep[] {
-  const { pods, helpers } = run;
-  const others = pods.filter(({ name }) => name !== builder);
-  const renewed = pods.filter(({ volume }) => volume.kind === 'absent' || volume.kind === 'unknown');
-  const namesOf = (some: readonly ExaminedPod[]): string => some.map(({ claim }) => claim).join(', ');
-  const inStores = (task: 'publish' | 'backup') => async (journal: PodJournal) => {
-    const { owesStores, notes } = await helpers.run(await helpers.spare(), task, journal);
-    journal.owesStores = owesStores;
-    return notes;
+export function rebuildWorkOf({ pods, gitOps, shape }: PodRun, { builder, retention }: PodJournal): Record<RebuildStepName, Work> {
+  const builderPvc = pvcsOf(pods.filter(({ name }) => name === builder));
+  const otherPvcs = pvcsOf(pods.filter(({ name }) => name !== builder));
+  const controllers = gitOps.pausable.map(labelOf);
+  const putBackTitles = controllers.map((label) => `resume ${label}`);
+  if (shape.deletesPvcs || retention !== undefined) putBackTitles.push(RETENTION_TITLE);
+  return {
+    'pause-gitops': { title: `pause ${controllers.join(' and ')}`, run: pauseGitOps },
+    'keep-claims': { title: 'retain the PVCs, which a scale-down would delete', run: retainPvcs },
+    'stop-etcd': { title: 'stop all etcd pods', run: stopUnlessQuorum },
+    'replace-claims': { title: `create the PVCs ${pvcsOf(pods.filter(needsNewPvc))} anew`, run: replacePvcs },
+    restore: { title: `build the new data on ${builderPvc}, and keep the old data next to it`, run: restore },
+    copy: { title: `copy it to ${otherPvcs} in the same way`, run: copy },
+    'start-etcd': { title: `scale the StatefulSet to ${pods.length}`, run: startWithoutRival },
+    check: { title: 'verify the data of every member', run: check },
+    record: { title: 'record in etcd that the new cluster supersedes the old one', run: record },
+    publish: { title: 'record that in the stores too', run: inStores('publish') },
+    'resume-gitops': { title: putBackTitles.join(', and ') || 'resume what was paused', run: putSettingsBack },
+    backup: { title: 'take a backup', run: inStores('backup') },
   };
-  return stepsOf([
-    ...stoppingSteps(run, rebuild.named === '' && !rebuild.hadQuorum),
-    renewed.length > 0 && ['replace-claims', `create the PVCs ${namesOf(renewed)} anew`, (journal) => replaceClaims(run, renewed, journal)],
-    [
-      'restore',
-      `build the new data on ${namesOf(pods.filter((pod) => !others.includes(pod)))}, and keep the old data next to it`,
-      (journal) => restore(run, journal),
-    ],
-    others.length > 0 && ['copy', `copy it to ${namesOf(others)} in the same way`, (journal) => copy(run, others, journal)],
-    [
-      'start-etcd',
-      `scale the StatefulSet to ${pods.length}`,
-      async (journal) => {
-        journal.mayHaveServed = true;
-        await run.save(journal);
-        return start(run, pods.length);
-      },
-    ],
-    ['check', 'verify the data of every member', async (journal) => [await helpers.run(await helpers.spare(), 'check', journal)]],
-    [
-      'record',
-      'record in etcd that the new cluster supersedes the old one',
-      async (journal) => {
-        const { ownKeyCount, notes } = await helpers.run(await helpers.spare(), 'record', journal);
-        journal.ownKeyCount = ownKeyCount;
-        return notes;
-      },
-    ],
-    hasStores && ['publish', 'record that in the stores too', inStores('publish')],
-    resumingStep(run),
-    hasStores && ['backup', 'take a backup', inStores('backup')],
-  ]);
 }
 
-/** An undo leaves the pods alone if they run on volumes that the recovery has not touched. */
-export function undoStops({ replicas }: EtcdStatefulSet, { before, done }: PodJournal): boolean {
-  return (before !== undefined || replicas === 0) && !done.includes('undo-restore');
-}
-
-export function undoSteps(run: PodRun, recorded: PodJournal): PodStep[] {
-  const { helpers, set } = run;
-  const { successions, hasStores } = recorded;
-  const stops = undoStops(set, recorded);
-  const withdraw = async (journal: PodJournal): Promise<StepNote[]> => {
-    const { owesStores, notes } = await helpers.run(await helpers.spare(), 'withdraw', journal);
-    journal.owesStores = owesStores;
-    return notes;
+export function undoWorkOf(run: PodRun, journal: PodJournal): Record<UndoStepName, Work> {
+  const work = rebuildWorkOf(run, journal);
+  return {
+    'undo-pause-gitops': work['pause-gitops'],
+    'undo-keep-claims': work['keep-claims'],
+    'undo-stop-etcd': { ...work['stop-etcd'], run: stop },
+    'undo-restore': { title: 'put the old data back, and keep the new data next to it', run: putDataBack },
+    'undo-withdraw': { title: 'withdraw the succession in the stores', run: inStores('withdraw') },
+    'undo-start-etcd': { title: `scale the StatefulSet to ${journal.replicas}, as it was`, run: () => start(run, journal.replicas) },
+    'undo-resume-gitops': work['resume-gitops'],
   };
-  return stepsOf([
-    ...(stops ? stoppingSteps(run, false) : []),
-    stops && ['restore', 'put the old data back, and keep the new data next to it', (journal) => putBack(run, journal)],
-    hasStores && successions !== undefined && ['withdraw', 'withdraw the succession in the stores', withdraw],
-    ['start-etcd', `scale the StatefulSet to ${recorded.replicas}, as it was`, (journal) => start(run, journal.replicas)],
-    resumingStep(run),
-  ]).map((step) => ({ ...step, name: `undo-${step.name}` }));
 }
 
-type Row = false | readonly [name: string, title: string, run: PodStep['run']];
-
-function stepsOf(rows: readonly Row[]): PodStep[] {
-  return rows.flatMap((row) => (row === false ? [] : [{ name: row[0], title: row[1], run: row[2] }]));
+function pvcsOf(pods: readonly ExaminedPod[]): string {
+  return pods.map(({ claim }) => claim).join(', ');
 }
 
-/** @param yieldsToQuorum a quorum of the old cluster makes the run pointless */
-function stoppingSteps(run: PodRun, yieldsToQuorum: boolean): Row[] {
-  const { kubectl, set, pods, gitOps, helpers, signal } = run;
-  const policy = partOf(set.object, 'spec', 'persistentVolumeClaimRetentionPolicy');
-  const pause: PodStep['run'] = async (journal) => {
-    for (const each of gitOps) {
-      // What an operator has paused stays paused.
-      if ((await isPaused(kubectl, each, signal)) === true) continue;
-      journal.paused = [...new Set([...journal.paused, labelOf(each)])];
-      await run.save(journal);
-      await setPaused(kubectl, each, true, signal);
-    }
-    return journal.paused.map((label) => `paused ${label}`);
-  };
-  const keepClaims: PodStep['run'] = async (journal) => {
-    journal.retention = policy;
-    await run.save(journal);
-    await kubectl.patch(`statefulset/${set.name}`, { spec: { persistentVolumeClaimRetentionPolicy: { whenScaled: 'Retain' } } }, signal);
-    return ['the PVCs are retained'];
-  };
-  const stop: PodStep['run'] = async (journal) => {
-    const all = pods.map(({ member }) => member);
-    // The confirmation can be hours old.
-    if (yieldsToQuorum && (await listPods(kubectl, all, signal)).length > 0 && (await helpers.run(await helpers.spare(), 'hasQuorum', {})))
-      throw new Refusal(
-        'quorum-returned',
-        'the old cluster has a quorum again',
-        'to keep it, run `etcd-warden recover --undo`',
-        'surprise',
-      );
-    const lost = pods.filter(({ volume }) => volume.kind === 'unknown');
-    const retained = await retainVolumes(
-      kubectl,
-      lost.flatMap(({ claims }) => claims),
-      signal,
-    );
-    journal.retained = [...new Set([...journal.retained, ...retained])];
-    await stopPods(kubectl, set, { all, lost: lost.map(({ member }) => member) }, signal);
-    return ['stopped all etcd pods'];
-  };
-  return [
-    gitOps.length > 0 && ['pause-gitops', `pause ${gitOps.map(labelOf).join(' and ')}`, pause],
-    deletesClaims(set) && ['keep-claims', 'retain the PVCs, which a scale-down would delete', keepClaims],
-    ['stop-etcd', 'stop all etcd pods', stop],
-  ];
+async function pauseGitOps(journal: PodJournal, { kubectl, gitOps, store, signal }: PodRun): Promise<StepNote[]> {
+  for (const each of gitOps.pausable) {
+    // What an operator has paused stays paused.
+    if ((await isPaused(kubectl, each, signal)) === true) continue;
+    journal.paused = [...new Set([...journal.paused, labelOf(each)])];
+    await store.save(journal);
+    await setPaused(kubectl, each, true, signal);
+  }
+  return journal.paused.map((label) => `paused ${label}`);
 }
 
-function resumingStep({ kubectl, set, gitOps, earlier, signal }: PodRun): Row {
-  const resume: PodStep['run'] = async (journal) => {
-    const { retention, paused } = journal;
-    if (retention !== undefined)
-      await kubectl.patch(`statefulset/${set.name}`, { spec: { persistentVolumeClaimRetentionPolicy: retention } }, signal);
-    const resumed = gitOps.filter((each) => paused.includes(labelOf(each)));
-    for (const each of resumed.toReversed()) await setPaused(kubectl, each, false, signal);
-    Object.assign(journal, { retention: undefined, paused: paused.filter((label) => resumed.every((each) => labelOf(each) !== label)) });
-    return [
-      ...(retention === undefined ? [] : ['put the retention policy of the PVCs back']),
-      ...resumed.map((each) => `resumed ${labelOf(each)}`),
-      ...journal.paused.map((label) => ({ warning: `${label} cannot be reached, and is still paused` })),
-    ];
-  };
-  const titles = [
-    ...gitOps.map((each) => `resume ${labelOf(each)}`),
-    ...(deletesClaims(set) || earlier?.retention !== undefined ? ['put the retention policy of the PVCs back'] : []),
-  ];
-  return titles.length + (earlier?.paused.length ?? 0) > 0 && ['resume-gitops', titles.join(', and ') || 'resume what was paused', resume];
+async function retainPvcs(journal: PodJournal, { kubectl, set, store, signal }: PodRun): Promise<StepNote[]> {
+  journal.retention = partOf(set.object, 'spec', 'persistentVolumeClaimRetentionPolicy');
+  await store.save(journal);
+  await kubectl.patch(`statefulset/${set.name}`, { spec: { persistentVolumeClaimRetentionPolicy: { whenScaled: 'Retain' } } }, signal);
+  return ['the PVCs are retained'];
 }
 
-function deletesClaims({ object }: EtcdStatefulSet): boolean {
-  return partOf(object, 'spec', 'persistentVolumeClaimRetentionPolicy', 'whenScaled') === 'Delete';
+async function putSettingsBack(journal: PodJournal, { kubectl, set, gitOps, signal }: PodRun): Promise<StepNote[]> {
+  const notes: StepNote[] = [];
+  if (journal.retention !== undefined) {
+    await kubectl.patch(`statefulset/${set.name}`, { spec: { persistentVolumeClaimRetentionPolicy: journal.retention } }, signal);
+    journal.retention = undefined;
+    notes.push(RETENTION_TITLE);
+  }
+  for (const each of gitOps.pausable.toReversed()) {
+    const label = labelOf(each);
+    if (!journal.paused.includes(label)) continue;
+    await setPaused(kubectl, each, false, signal);
+    journal.paused = journal.paused.filter((other) => other !== label);
+    notes.push(`resumed ${label}`);
+  }
+  return [...notes, ...journal.paused.map((label) => ({ warning: `${label} cannot be reached, and is still paused` }))];
 }
 
-async function replaceClaims(run: PodRun, renewed: readonly ExaminedPod[], journal: PodJournal): Promise<StepNote[]> {
-  const { kubectl, set, helpers, signal } = run;
+/** The confirmation can be hours old. */
+async function stopUnlessQuorum(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  const { kubectl, members, helpers, signal } = run;
+  const mayHaveReturned = yieldsToQuorum(journal) && (await listPods(kubectl, members, signal)).length > 0;
+  if (mayHaveReturned && (await helpers.run(await helpers.spare(), 'hasQuorum', journal)))
+    throw new Refusal('quorum-returned', 'the old cluster has a quorum again', 'to keep it, run `etcd-warden recover --undo`', 'surprise');
+  return stop(journal, run);
+}
+
+async function stop(journal: PodJournal, { kubectl, set, members, pods, timeoutMs, signal }: PodRun): Promise<StepNote[]> {
+  const lost = pods.filter(({ volume }) => volume.kind === 'unknown');
+  const lostPvcs = lost.flatMap(({ claims }) => claims);
+  const retained = await retainVolumes(kubectl, lostPvcs, signal);
+  journal.retained = [...new Set([...journal.retained, ...retained])];
+  await stopPods(kubectl, set, { all: members, lost: lost.map(({ member }) => member), timeoutMs }, signal);
+  return ['stopped all etcd pods'];
+}
+
+async function replacePvcs(journal: PodJournal, { kubectl, set, pods, helpers, store, signal }: PodRun): Promise<StepNote[]> {
+  const renewed = pods.filter(needsNewPvc);
   const isKept = ([name]: readonly [string, unknown]): boolean => renewed.every((pod) => pod.name !== name);
   journal.oldData = Object.fromEntries(Object.entries(journal.oldData).filter(isKept));
   journal.before &&= Object.fromEntries(Object.entries(journal.before).filter(isKept));
-  await run.save(journal);
+  await store.save(journal);
   await helpers.close(renewed, signal, '--wait=false');
   for (const pod of renewed) {
     if (pod.volume.kind === 'unknown') await releaseClaims(kubectl, pod, signal);
     await createClaims(kubectl, set, pod.member, signal);
   }
-  return [`created ${renewed.map(({ claim }) => claim).join(', ')}`];
+  return [`created ${pvcsOf(renewed)}`];
 }
 
-async function restore(run: PodRun, journal: PodJournal): Promise<readonly StepNote[]> {
-  const { kubectl, set, helpers, pods, signal } = run;
-  const { rebuild, builder, stamp, initialCluster } = journal;
-  const isChosenDisk = rebuild.named === '' && rebuild.source.kind === 'disk';
-  const stopped = await Promise.all(
-    pods.map(async (pod) => ({ ...pod, ...(await helpers.run(await helpers.open(pod.member), 'inspect', {})) })),
-  );
-  // Data that was passed over on the screen does not count now either.
-  const compared = stopped.filter(({ name }) => name === builder || journal.compared.includes(name));
-  const ahead = isChosenDisk ? findOvertaker(builder, compared) : undefined;
-  if (ahead !== undefined) throw new WardenError('surprise', `${ahead} has received newer data than ${builder} since the confirmation`);
+async function restore(journal: PodJournal, run: PodRun): Promise<readonly StepNote[]> {
+  const { kubectl, set, helpers, pods, store, loss, signal } = run;
+  const { rebuild, stamp, initialCluster } = journal;
+  const inspecting = pods.map(async (pod) => ({ ...pod, ...(await helpers.run(await openVolume(run, pod), 'inspect', {})) }));
+  const stopped = await Promise.all(inspecting);
+  const ahead = findOvertaker(journal, pods, stopped);
+  if (ahead !== undefined) throw new WardenError('surprise', `${ahead} has received newer data since the confirmation`);
+
   journal.before = { ...Object.fromEntries(stopped.map(({ name, before }) => [name, before])), ...journal.before };
   journal.successor = successorOf(initialCluster, rebuild);
-  await run.save(journal);
+  await store.save(journal);
+
   await requireScaledDown(kubectl, set, signal);
-  const input = { stamp, rebuild, successor: journal.successor, before: journal.before[builder]! };
-  const { record, notes, database, oldData } = await helpers.run(await helperOf(run, builder), 'restore', {
-    ...input,
-    loss: journal.loss!,
-  });
-  Object.assign(journal, { restoreRecord: record, database, oldData: { ...journal.oldData, [builder]: oldData } });
-  journal.successions = successionsFor(journal, journal.cluster, run.now());
-  return notes;
+  const builder = await openVolume(run, podNamed(journal.builder, pods));
+  const before = await readBefore(journal, run, builder);
+  const built = await helpers.run(builder, 'restore', { stamp, rebuild, successor: journal.successor, before, loss });
+  journal.restoreRecord = built.record;
+  journal.database = built.database;
+  journal.oldData[journal.builder] = built.oldData;
+  addSuccessions(journal, journal.cluster, run.now());
+  return built.notes;
 }
 
-async function copy(run: PodRun, others: readonly ExaminedPod[], journal: PodJournal): Promise<StepNote[]> {
-  const { helpers, progress } = run;
-  const { stamp, rebuild, successor, restoreRecord, builder } = journal;
-  const database = journal.database!;
-  const from = await helperOf(run, builder);
-  const copyTo = async ({ name, claim }: ExaminedPod): Promise<void> => {
-    const to = await helperOf(run, name);
-    const before = journal.before![name] ?? (await helpers.run(to, 'inspect', {})).before;
-    journal.before = { ...journal.before, [name]: before };
-    progress({ step: 'copy', subject: name, message: `copying the database to ${claim}` });
-    await helpers.sendDatabase(from, to, database.bytes);
-    await requireScaledDown(run.kubectl, run.set, run.signal);
-    const { record, oldData } = await helpers.run(to, 'copy', { stamp, rebuild, successor, before, database, loss: journal.loss! });
-    if (record.hash !== restoreRecord!.hash || record.revision !== restoreRecord!.revision)
-      throw new WardenError('verification-failed', `the data on ${claim} differs from that of ${builder}`);
-    journal.oldData[name] = oldData;
-  };
-  const results = await Promise.allSettled(others.filter(({ name }) => !(name in journal.oldData)).map(copyTo));
-  await run.save(journal);
+async function copy(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  const { kubectl, set, pods, store, signal } = run;
+  const others = pods.filter(({ name }) => name !== journal.builder);
+  const isCopied = (pod: ExaminedPod): boolean => pod.name in journal.oldData && contentOf(pod, journal) === 'new';
+  const results = await Promise.allSettled(others.filter((pod) => !isCopied(pod)).map((pod) => copyTo(pod, journal, run)));
+  await store.save(journal);
   for (const result of results) if (result.status === 'rejected') throw result.reason;
-  await requireScaledDown(run.kubectl, run.set, run.signal);
-  return [`${others.map(({ claim }) => claim).join(', ')} got the same data`];
+  await requireScaledDown(kubectl, set, signal);
+  return [`${pvcsOf(others)} got the same data`];
 }
 
-/** Members without data would form a new cluster beside the others, so they stay down until `recover` runs again. */
-async function putBack(run: PodRun, { before = {}, stamp, successor }: PodJournal): Promise<StepNote[]> {
-  const { kubectl, set, helpers, signal } = run;
-  const notes: StepNote[] = [];
+async function copyTo(pod: ExaminedPod, journal: PodJournal, run: PodRun): Promise<void> {
+  const { kubectl, set, helpers, pods, loss, signal, progress } = run;
+  const { stamp, rebuild, successor, builder } = journal;
+  const { database, restoreRecord } = builtOf(journal);
+  const from = await openVolume(run, podNamed(builder, pods));
+  const to = await openVolume(run, pod);
+  const before = await readBefore(journal, run, to);
+  journal.before = { ...journal.before, [pod.name]: before };
+  progress({ step: 'copy', subject: pod.name, message: `copying the database to ${pod.claim}` });
+  await helpers.sendDatabase(from, to, database.bytes);
   await requireScaledDown(kubectl, set, signal);
-  for (const { name, claim, member, volume } of run.pods) {
-    if (volume.kind === 'unknown') {
-      notes.push({
-        warning: `${claim} was NOT PUT BACK, because it cannot be read. Keep its node off until \`recover\` has replaced ${name}`,
-      });
-      continue;
-    }
-    if (volume.kind === 'absent') await createClaims(kubectl, set, member, signal);
-    const helper = await helperOf(run, name);
-    const earlier = before[name] ?? (await helpers.run(helper, 'inspect', {})).before;
-    const { kept, isHeld } = await helpers.run(helper, 'putBack', { stamp, successor, before: earlier });
-    const state = isHeld ? 'has no old data, so its etcd stays down' : 'is as before';
-    notes.push(`${claim} ${state}${kept.map((path) => `; the new data is in ${path}`).join('')}`);
+  const copied = await helpers.run(to, 'copy', { stamp, rebuild, successor, before, database, loss });
+  if (copied.record.hash !== restoreRecord.hash || copied.record.revision !== restoreRecord.revision)
+    throw new WardenError('verification-failed', `the data on ${pod.claim} differs from that of ${builder}`);
+  journal.oldData[pod.name] = copied.oldData;
+}
+
+/** As on a host, the claim becomes visible in the stores before the run looks for rivals there. */
+async function startWithoutRival(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  const { helpers, store, pods } = run;
+  if (journal.hasStores) {
+    const serial = (journal.claimSerial ?? 0) + 1;
+    // The next serial is for the withdrawal of this claim.
+    journal.claimSerial = serial + 1;
+    await store.save(journal);
+    await helpers.run(await helpers.spare(), 'claim', { journal, serial });
   }
-  return notes;
+  journal.mayHaveServed = true;
+  await store.save(journal);
+  return start(run, pods.length);
 }
 
 async function start({ kubectl, set, pods, helpers, signal }: PodRun, replicas: number): Promise<StepNote[]> {
@@ -279,6 +210,56 @@ async function start({ kubectl, set, pods, helpers, signal }: PodRun, replicas: 
   return [`scaled the StatefulSet to ${replicas}`];
 }
 
-function helperOf({ helpers, pods }: PodRun, name: string): Promise<Helper> {
-  return helpers.open(pods.find((pod) => pod.name === name)!.member);
+async function check(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  const { helpers, members } = run;
+  const spare = await helpers.spare();
+  return whileStarting(run, members, (signal) => helpers.run(spare, 'check', journal, signal));
+}
+
+async function record(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  const { helpers, store } = run;
+  addSuccessions(journal, journal.cluster, run.now());
+  await store.save(journal);
+  const { ownKeyCount, notes } = await helpers.run(await helpers.spare(), 'record', journal);
+  journal.ownKeyCount = ownKeyCount;
+  return notes;
+}
+
+function inStores(task: 'publish' | 'backup' | 'withdraw'): Work['run'] {
+  return async (journal, { helpers }) => {
+    const { owesStores, notes } = await helpers.run(await helpers.spare(), task, journal);
+    journal.owesStores = owesStores;
+    return notes;
+  };
+}
+
+async function putDataBack(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
+  await requireScaledDown(run.kubectl, run.set, run.signal);
+  const notes: StepNote[] = [];
+  for (const pod of run.pods) notes.push(await putVolumeBack(pod, journal, run));
+  return notes;
+}
+
+/** Members without data would form a new cluster beside the others, so they stay down until `recover` runs again. */
+async function putVolumeBack(pod: ExaminedPod, journal: PodJournal, run: PodRun): Promise<StepNote> {
+  const { kubectl, set, helpers, loss, signal } = run;
+  const { name, claim, member, volume } = pod;
+  if (volume.kind === 'unknown')
+    return { warning: `${claim} was NOT PUT BACK, because it cannot be read. Keep its node off until \`recover\` has replaced ${name}` };
+  if (volume.kind === 'absent') await createClaims(kubectl, set, member, signal);
+  const helper = await openVolume(run, pod);
+  const before = await readBefore(journal, run, helper);
+  const { kept, isHeld } = await helpers.run(helper, 'putBack', { stamp: journal.stamp, successor: journal.successor, before, loss });
+  const state = isHeld ? 'has no old data, so its etcd stays down' : 'is as before';
+  return [`${claim} ${state}`, ...kept.map((path) => `the new data is in ${path}`)].join('; ');
+}
+
+/** The journal knows nothing about a PVC that was created after the stop. */
+async function readBefore({ before }: PodJournal, { helpers }: PodRun, helper: Helper): Promise<VolumeBefore> {
+  return before?.[helper.member.name] ?? (await helpers.run(helper, 'inspect', {})).before;
+}
+
+/** The etcd pods are stopped, so the volume alone decides on the node. */
+function openVolume({ helpers }: PodRun, pod: ExaminedPod): Promise<Helper> {
+  return helpers.open(pod.member, { node: undefined, isNewVolume: needsNewPvc(pod) });
 }

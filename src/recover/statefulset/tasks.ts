@@ -1,8 +1,7 @@
 /** The work that a helper pod does: on the volume of one member, on the running members, and on the stores. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
@@ -13,7 +12,8 @@ import { withMember } from '../../etcd/client/member-client.ts';
 import { supersededBy } from '../../format/succession.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
-import { exists, moveFile } from '../../local-data/files.ts';
+import { exists } from '../../local-data/files.ts';
+import { databaseOf } from '../../local-data/hold-link.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
@@ -23,17 +23,16 @@ import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts'
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { inspectDataDir } from '../../restore/from-data/inspect.ts';
-import { type RecoverContext, withCluster } from '../context.ts';
+import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
-import type { Volume } from '../decide/pods.ts';
+import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
 import { listMovedData, listOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import { START_TIMEOUT_MS } from '../host/service.ts';
 import type { LocalMember } from '../host/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
 import { buildMember, verdictOf } from '../rebuild.ts';
-import { checkDiskSpace } from '../room.ts';
-import type { SourceRequest } from '../source.ts';
+import { checkDiskSpace, makeRoom } from '../room.ts';
 import {
   backUpSuccessor,
   type BuiltCluster,
@@ -45,32 +44,16 @@ import {
 import type { Rebuild } from '../types.ts';
 import { readWritten } from '../undo.ts';
 import { countOwnKeys } from '../writes.ts';
-import { holdVolume, releaseVolume } from './hold.ts';
-import { RECEIVED_DATABASE } from './protocol.ts';
-
-export interface TaskContext extends RecoverContext {
-  readonly member: LocalMember;
-  readonly request: SourceRequest;
-}
-
-/** What a volume had before the recovery. */
-export interface VolumeBefore {
-  readonly hasData: boolean;
-  /** An etcd that could not join leaves files, but no revision. */
-  readonly isEmpty: boolean;
-  /** The end of its raft log. */
-  readonly index: string | undefined;
-  readonly movedBefore: readonly string[];
-}
+import { holdVolume, releaseVolume, setRemovalLogAside } from './hold.ts';
+import { type BuiltDatabase, RECEIVED_DATABASE } from './protocol.ts';
+import { claim, observe } from './surroundings.ts';
+import { readQuota, type TaskContext } from './task-context.ts';
+import { FINGERPRINT_SALT, readVerdict, startReplace } from './verdict.ts';
 
 interface Move extends Pick<MovedData, 'stamp' | 'successor'> {
   readonly before: VolumeBefore;
-}
-
-/** The database that one pod has built, and that all others get. */
-export interface BuiltDatabase {
-  readonly bytes: number;
-  readonly sha256: string;
+  /** No data is moved without the account that the operator has seen. */
+  readonly loss: LossAccount;
 }
 
 interface Built {
@@ -79,15 +62,25 @@ interface Built {
   readonly oldData: readonly string[];
 }
 
-export const FINGERPRINT_SALT = 'pods';
 /** With a quorum, the recovery goes on without a member that is this late. */
 const LATE_MEMBER_MS = 120_000;
 /** The API server's `--etcd-prefix` is one of the first directories. */
 const MAX_PREFIXES = 20;
 const POLL_MS = 250;
 
+/** The other tasks must also work while the store of the source is down. */
+export const READ_THE_SOURCE = ['decide', 'startReplace', 'restore'];
+export const USE_THE_STORES = [...READ_THE_SOURCE, 'inspect', 'observe', 'claim', 'publish', 'backup', 'withdraw'];
+
 export const TASKS = {
-  async inspect(_: unknown, context: TaskContext): Promise<{ readonly volume: Volume; readonly before: VolumeBefore }> {
+  /** Shows that the program runs in this image. */
+  ping: () => Promise.resolve(),
+  decide: readVerdict,
+  startReplace,
+  observe,
+  claim,
+
+  async inspect(_: unknown, context: TaskContext): Promise<Pick<PodFacts, 'volume' | 'moved'> & { readonly before: VolumeBefore }> {
     const { member, inputs, request, signal } = context;
     const found =
       member.hasData && !(await hasNeverJoined(member, signal))
@@ -95,8 +88,12 @@ export const TASKS = {
         : undefined;
     const disk = found !== undefined && isUnreadable(found) ? await checkDisk(found, request.applier, inputs, context) : found;
     const isEmpty = disk === undefined;
-    const before = { hasData: member.hasData, isEmpty, index: disk?.index, movedBefore: await listMovedData(member) };
-    if (disk === undefined) return { volume: { kind: 'empty' }, before };
+    const movedBefore = await listMovedData(member);
+    // An undo can leave the emptied directory of a separate WAL behind.
+    const movedWals = member.walDir === undefined ? [] : await listMovedData({ dataDir: member.walDir, walDir: undefined });
+    const moved = movedBefore.filter((path) => !movedWals.includes(path));
+    const before = { hasData: member.hasData, isEmpty, index: disk?.index, clusterId: disk?.clusterId, movedBefore };
+    if (disk === undefined) return { volume: { kind: 'empty' }, moved, before };
     const directory = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
     const fingerprints = await withRecords(directory?.database, signal, (records, head) =>
       takeFingerprints(records, head, { salt: FINGERPRINT_SALT, signal }),
@@ -104,7 +101,7 @@ export const TASKS = {
     const differs = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
     const isSuperseded = supersededBy(storedSuccessions(context), disk.clusterId ?? '') !== undefined;
     const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
-    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], objection }, before };
+    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], objection }, moved, before };
   },
 
   /** Whether the API server keeps this StatefulSet in the etcd that it runs. */
@@ -135,27 +132,24 @@ export const TASKS = {
     await checkDiskSpace(member, { bytes, defragments: false, scratch: undefined });
   },
 
-  async hasQuorum(_: unknown, context: TaskContext): Promise<boolean> {
+  /** Whether the pods have a quorum on other data than that of this recovery. */
+  async hasQuorum({ successor }: BuiltCluster, context: TaskContext): Promise<boolean> {
     const probe = new AddressProbe(context.member, context);
-    const reads = (await probe.sight([])).map(({ endpoint }) =>
+    const old = (await probe.sight([])).filter(({ clusterId }) => clusterId !== successor);
+    const reads = old.map(({ endpoint }) =>
       withMember(accessOf(context.cluster), endpoint, (client) => client.linearizableRead(context.signal)),
     );
     return (await Promise.allSettled(reads)).some(({ status }) => status === 'fulfilled');
   },
 
-  async restore(
-    input: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild },
-    context: TaskContext,
-  ): Promise<Built & { readonly database: BuiltDatabase }> {
+  async restore(input: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built & { readonly database: BuiltDatabase }> {
     const built = await build(input, context);
-    return { ...built, database: await readDigest(databaseOf(context.member), context.signal) };
+    const notes = [...built.notes, ...(await locateOlderVersions(input.rebuild, context))];
+    return { ...built, notes, database: await readDigest(databaseOf(context.member), context.signal) };
   },
 
   /** Builds the member from the database that it has received. That has its final content already. */
-  async copy(
-    { database, rebuild, ...move }: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild; readonly database: BuiltDatabase },
-    context: TaskContext,
-  ) {
+  async copy({ database, rebuild, ...move }: Move & { readonly rebuild: Rebuild; readonly database: BuiltDatabase }, context: TaskContext) {
     if ((await readDigest(RECEIVED_DATABASE, context.signal)).sha256 !== database.sha256)
       throw new WardenError('snapshot-hash-mismatch', `the database was damaged on its way to ${context.member.name}`);
     const source = { kind: 'file', path: RECEIVED_DATABASE, identity: undefined, revision: undefined } as const;
@@ -165,15 +159,15 @@ export const TASKS = {
   },
 
   /** Waits until a member with a prepared volume has joined, promotes it, and compares its data. */
-  async finishReplace(degraded: boolean, context: TaskContext): Promise<ProcedureOutcome> {
-    const { member, cluster, waitMs } = context;
+  async finishReplace(loss: LossAccount, context: TaskContext): Promise<ProcedureOutcome> {
+    const { member, cluster, waitMs, degraded } = context;
     const request = { cluster: cluster.name, member: member.name, peerUrls: member.peerUrls, degraded, waitMs, healthy: false };
     const elsewhere = { dataPaths: undefined, managedBy: undefined, dataMoved: true, platform: 'plain' } as const;
     const others = withCluster(context, { ...cluster, endpoints: cluster.endpoints.filter((url) => url !== member.clientUrl) });
-    const task = await openReplace({ ...request, ...elsewhere }, others, { timing: { pollMs: POLL_MS } });
+    const task = await openReplace({ ...request, ...elsewhere, loss }, others, { timing: { pollMs: POLL_MS } });
     try {
       const { steps, warnings } = await task.run({
-        loss: task.preview.loss,
+        loss,
         print: () => undefined,
         confirm: undefined,
         onStep: () => undefined,
@@ -184,17 +178,8 @@ export const TASKS = {
     }
   },
 
-  async check({ rebuild, restoreRecord }: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
-    const compareRecord = restoreRecord!;
-    const deadlineMs = performance.now() + START_TIMEOUT_MS;
-    for (;;) {
-      const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
-      const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
-      const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
-      if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
-      if (result.outcome !== 'waiting' || performance.now() > deadlineMs)
-        return verdictOf(result, rebuild, compareRecord, 'read the logs of the pods');
-    }
+  async check(built: BuiltCluster, context: TaskContext): Promise<StepNote[]> {
+    return [await verifyMembers(built, context), ...(await makeRoomInMembers(context))];
   },
 
   async record(built: BuiltCluster, context: TaskContext) {
@@ -232,8 +217,28 @@ export const TASKS = {
   },
 } as const;
 
-export function databaseOf({ dataDir }: Pick<LocalMember, 'dataDir'>): string {
-  return join(dataDir, 'member/snap/db');
+async function verifyMembers({ rebuild, restoreRecord }: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
+  const compareRecord = restoreRecord!;
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  for (;;) {
+    const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
+    const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
+    const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
+    if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
+    if (result.outcome !== 'waiting' || performance.now() > deadlineMs)
+      return verdictOf(result, rebuild, compareRecord, 'read the logs of the pods');
+  }
+}
+
+/** Each member has a database of its own. A defragmentation pauses it, so the leader comes last. */
+async function makeRoomInMembers(context: TaskContext): Promise<StepNote[]> {
+  const quota = await readQuota(context);
+  const statuses = (await new AddressProbe(context.member, context).sight([])).flatMap(({ status }) => status ?? []);
+  const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
+  const notes = new Set<string>();
+  for (const { endpoint } of new Set([...followers, ...statuses]))
+    for (const note of await makeRoom(accessAt(context, endpoint), quota, context)) notes.add(note);
+  return [...notes];
 }
 
 /** An etcd that exits because the cluster knows its member already leaves a database without buckets, and no WAL. */
@@ -248,20 +253,22 @@ function movedOf({ before, ...move }: Move, member: LocalMember): MovedData & { 
   return { ...move, movedBefore: before.movedBefore, member: { ...member, hasData: before.hasData } };
 }
 
-async function build(
-  { rebuild, ...move }: Move & { readonly loss: LossAccount; readonly rebuild: Rebuild },
-  context: TaskContext,
-): Promise<Built> {
+async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built> {
   const moved = movedOf(move, context.member);
   await releaseVolume(context.member);
   await setRemovalLogAside(context.member);
   return { ...(await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context)), oldData: await listOldData(moved) };
 }
 
-/** A pod of an older Bitnami chart that finds this file deletes its data. The file says that its member was removed. */
-export async function setRemovalLogAside({ dataDir }: LocalMember): Promise<void> {
-  const path = join(dirname(dataDir), 'member_removal.log');
-  if (await exists(path)) await moveFile(path, `${path}.before-restore`);
+/** The path that a salvage prints is one in the pod. */
+async function locateOlderVersions({ source }: Rebuild, { member, request }: TaskContext): Promise<StepNote[]> {
+  const directory = request.applier.olderVersionsDirectory;
+  const isSalvaged = source.kind === 'disk' && source.reconstruction?.base === 'salvage';
+  if (!isSalvaged || directory === undefined) return [];
+  const files = (await readdir(directory)).filter((name) => name.startsWith('older-versions-'));
+  return files.map((name) => ({
+    warning: `${name} stays on the PVC ${member.pod.claim}: docs/recovery-statefulset.md shows how to fetch it`,
+  }));
 }
 
 async function readDigest(path: string, signal: AbortSignal): Promise<BuiltDatabase> {

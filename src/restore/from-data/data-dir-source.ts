@@ -43,12 +43,14 @@ export interface DataDirOptions extends DataDirReadOptions {
         readonly confirmed?: Loss;
       }
     | undefined;
+  /** Where a salvage leaves its file of older versions. The default is the scratch directory. */
+  readonly olderVersionsDirectory?: string;
   /** Only a plan is being created, so etcd may still be running on the directory. */
   readonly planned: boolean;
 }
 
 /** The etcd binary that applies a member's raft log, its scratch directory, and whether data may be lost. */
-export type LogApplier = Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory' | 'salvage'>;
+export type LogApplier = Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory' | 'salvage' | 'olderVersionsDirectory'>;
 
 export interface DataDirSource extends RestoreSource {
   readonly summary: SnapshotSummary;

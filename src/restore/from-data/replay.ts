@@ -66,7 +66,11 @@ export async function replay(base: string, { options, wholeLog, scratch, context
     const release = releaseOf(summary.head);
     const isExclusive = options.etcdRequired === true && options.etcd !== undefined;
     const etcd = await findLogEtcd({ configured: options.etcd, isExclusive, release, dataDir: path }, signal);
-    if (typeof etcd === 'string') throw refused(`--etcd must name an etcd ${release} binary, because ${etcd}`, 'specify one');
+    if (typeof etcd === 'string')
+      throw refused(
+        `--etcd must name an etcd ${release} binary, because ${etcd}`,
+        "specify one. With --statefulset, the pods' image must have it on its PATH instead",
+      );
     file = await etcd.use((binary) => applyToCopy({ ...directory, log, database: base }, binary, scratch, context), signal);
     etcdOrigin = etcd.origin;
     await rm(base);

@@ -39,13 +39,14 @@ export async function readRestoreLoss(
 }
 
 /** Returns what is damaged in the raft log of the source, or cannot be applied. */
-export function raftLogLossOf({ survivor }: PreparedRestore): Omission[] {
+export function raftLogLossOf({ survivor }: PreparedRestore, { inPod = false } = {}): Omission[] {
   if (survivor === undefined) return [];
   const { log, lostEntries = 0, noEtcd } = survivor;
   const messages = [...(log?.warnings ?? [])];
   if (lostEntries > 0 && noEtcd !== undefined) {
     const entries = lostEntries === 1 ? 'raft log entry' : `${lostEntries} raft log entries`;
-    messages.push(`the last ${entries}, because ${noEtcd.reason}. To keep them, add --etcd with an etcd binary of the same release`);
+    const fix = inPod ? 'give the StatefulSet an image with etcd' : 'add --etcd with an etcd binary';
+    messages.push(`the last ${entries}, because ${noEtcd.reason}. To keep them, ${fix} of the same release`);
   }
   return messages.map((message) => ({ certainty: 'lost', message }));
 }

@@ -28,6 +28,8 @@ test.concurrent.each(minorsUnderTest())(
     await service.stop(signal);
     await member.restart({ wait: false }).catch(() => undefined);
     await until(() => !member.running(), 'etcd runs on the held volume');
+    // Bitnami's scripts would empty the directory after a fatal error.
+    expect(member.output()).not.toContain('"level":"fatal"');
     expect(await service.isStarted(signal)).toBe(false);
     expect(readdirSync(dirname(dataDir)).join()).toMatch(/\.replaced-\d{8}T/);
 

@@ -1,83 +1,67 @@
-/** Implements `recover` in a helper pod: serves one task for one member. */
+/** Implements `recover` in a helper pod: opens what the flags name, and serves one task for one member. */
 import type { ClusterConfig } from '../../../config/types.ts';
-import { accessOf } from '../../../etcd/client/access.ts';
-import { hasData } from '../../../local-data/data-dir.ts';
-import { exists } from '../../../local-data/files.ts';
-import { readIdentity } from '../../../platform/instances/list.ts';
-import type { LocalMember } from '../../../recover/host/types.ts';
-import type { SourceRequest } from '../../../recover/source.ts';
-import { type Channel, HELPER_DIRECTORY, serveTask, type TaskRequest } from '../../../recover/statefulset/protocol.ts';
-import { type TaskContext, TASKS } from '../../../recover/statefulset/tasks.ts';
-import { volumeService } from '../../../recover/statefulset/volume-service.ts';
-import type { RecoverContext } from '../../../recover/context.ts';
+import { NO_LOSS } from '../../../recover/decide/pods/loss.ts';
+import { type Channel, serveTask, serveTransfer, type TaskRequest, type Transfer } from '../../../recover/statefulset/protocol.ts';
+import { adaptRequest, readMember, type TaskContext } from '../../../recover/statefulset/task-context.ts';
+import { READ_THE_SOURCE, TASKS, USE_THE_STORES } from '../../../recover/statefulset/tasks.ts';
 import type { CommandResult } from '../../command.ts';
-import { settingsForFile } from '../../selection.ts';
+import { render } from '../../output/text.ts';
+import { hasStores, settingsForFile } from '../../selection.ts';
 import { type Backups, openContext, withReachableStores } from '../context.ts';
 import type { RecoverInvocation } from '../flags.ts';
+import { rebuildScreen } from '../rebuild-screen.ts';
 import { requestOf } from '../rebuild.ts';
-import { type DecideInput, decideInPod } from './decide.ts';
-
-const READ_THE_SOURCE = ['decide', 'restore'];
-const USE_THE_STORES = [...READ_THE_SOURCE, 'inspect', 'publish', 'backup', 'withdraw'];
-const ETCD = `${HELPER_DIRECTORY}/etcd`;
 
 export async function serve(given: RecoverInvocation): Promise<CommandResult> {
-  await serveTask(given.context.signal, async (asked, channel) => {
-    const { task, input, endpoints } = asked;
-    // Only the pod with that PVC has the path.
-    const fromDataDir = asked.options['fromDataDir'] === undefined ? undefined : asked.member.dataDir;
-    // The other tasks must also work while the store of the source is down.
-    const source = READ_THE_SOURCE.includes(task)
-      ? { arguments: asked.arguments, options: { ...given.options, ...asked.options, fromDataDir } }
-      : {
-          arguments: [],
-          options: { ...given.options, acceptUnsigned: undefined, timeout: asked.options['timeout'] as string | undefined },
-        };
-    const invocation: RecoverInvocation = {
-      ...given,
-      ...source,
-      context: { ...given.context, signal: channel.signal, progress: channel.progress },
-    };
-    const warnings: string[] = [];
-    const work = async (settings: ClusterConfig, backups: Backups): Promise<CommandResult> => {
-      const opened = await openContext(invocation, { ...settings, endpoints }, backups);
-      const member = await readMember(asked, channel, opened);
-      const context: TaskContext = { ...opened, member, request: await readRequest({ invocation, context: opened, member }) };
-      if (task === 'decide') return { json: await decideInPod(input as DecideInput, invocation, context, warnings) };
-      return { json: await TASKS[task as keyof typeof TASKS](input as never, context) };
-    };
-    const { json } = await (USE_THE_STORES.includes(task)
-      ? withReachableStores(invocation, (warning) => void warnings.push(warning), work)
-      : work(settingsForFile(given.loaded)!, { stores: [], catalog: undefined }));
-    return json;
-  });
+  const { signal } = given.context;
+  const [transfer] = given.arguments;
+  if (transfer) await serveTransfer(JSON.parse(transfer) as Transfer, signal);
+  else await serveTask(signal, (asked, channel) => runTask(invocationFor(given, asked, channel), asked, channel));
   return {};
 }
 
-/** A raft log is applied by the etcd of the StatefulSet's image. */
-async function readRequest(call: Parameters<typeof requestOf>[0]): Promise<SourceRequest> {
-  const request = requestOf(call, false);
-  const applier = { ...request.applier, etcd: (await exists(ETCD)) ? ETCD : undefined, directory: HELPER_DIRECTORY };
-  const { source } = request.options;
-  const applied = 'member' in source ? { ...source, member: { ...source.member, ...applier } } : source;
-  return { ...request, applier, options: { ...request.options, source: applied } };
+function invocationFor(given: RecoverInvocation, asked: TaskRequest, { signal, progress }: Channel): RecoverInvocation {
+  const context = { ...given.context, signal, progress };
+  const options: RecoverInvocation['options'] = { ...given.options, ...asked.options };
+  if (READ_THE_SOURCE.includes(asked.task)) {
+    // Only the pod with that PVC has the path.
+    const fromDataDir = options.fromDataDir === undefined ? undefined : asked.member.dataDir;
+    return { ...given, context, arguments: asked.arguments, options: { ...options, fromDataDir } };
+  }
+  const { timeout, degraded } = options;
+  return { ...given, context, arguments: [], options: { ...given.options, acceptUnsigned: undefined, timeout, degraded } };
 }
 
-async function readMember({ member, initialCluster }: TaskRequest, channel: Channel, context: RecoverContext): Promise<LocalMember> {
-  const { claim, clientUrl, quota: _quota, ...own } = member;
-  const others = { ...accessOf(context.cluster), endpoints: context.cluster.endpoints.filter((url) => url !== clientUrl) };
-  return {
-    ...own,
-    platform: 'statefulset',
-    label: `the pod ${own.name}`,
-    unit: own.name,
-    localUrl: clientUrl,
-    clientUrl,
-    hasData: await hasData(own.dataDir),
-    identity: await readIdentity(own),
-    owner: undefined,
-    pods: [],
-    dependents: [],
-    pod: { claim, initialCluster, service: volumeService(member, others, channel, context.now), compared: [] },
+async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channel: Channel): Promise<unknown> {
+  const { task, input, endpoints } = asked;
+  const warnings: string[] = [];
+  const work = async (settings: ClusterConfig, backups: Backups): Promise<CommandResult> => {
+    const opened = await openContext(invocation, { ...settings, endpoints }, backups);
+    const member = await readMember(asked, channel, opened);
+    const call = { invocation, context: opened, member };
+    const context: TaskContext = {
+      ...opened,
+      member,
+      request: await adaptRequest(requestOf(call, false), asked),
+      degraded: invocation.options.degraded === true,
+      hasStores: hasStores(invocation.loaded),
+      warnings,
+      renderRebuild: rendererOf(call),
+    };
+    return { json: await TASKS[task as keyof typeof TASKS](input as never, context) };
+  };
+  const settings = USE_THE_STORES.includes(task) ? undefined : settingsForFile(invocation.loaded);
+  const { json } = await (settings === undefined
+    ? withReachableStores(invocation, (warning) => void warnings.push(warning), work)
+    : work(settings, { stores: [], catalog: undefined }));
+  return json;
+}
+
+/** The command outside adds the steps and the account. */
+function rendererOf(call: Parameters<typeof rebuildScreen>[0]): TaskContext['renderRebuild'] {
+  return (decision, proposal, width) => {
+    const { facts, details, warnings, json } = rebuildScreen(call, decision, { proposal, steps: [], move: undefined, loss: NO_LOSS });
+    const rows = facts.map(([name, text]) => [name, render(text, Infinity).split('\n')] as const);
+    return { facts: Object.fromEntries(rows), details: render(details, width), warnings, json };
   };
 }

@@ -1,21 +1,31 @@
 /** The parts that the screens of a StatefulSet share, and their confirmation. */
-import { findOutsiders, findUndeclaredPods } from '../../../recover/decide/pods.ts';
-import type { Refusal } from '../../../recover/decide/refusal.ts';
-import type { OldCluster, OldMember } from '../../../recover/decide/types.ts';
-import { statusOf } from '../../../recover/statefulset/pod-state.ts';
-import { claimsOf } from '../../../recover/statefulset/pods.ts';
-import type { ExaminedPod } from '../../../recover/statefulset/steps.ts';
+import { declarationsOf } from '../../../recover/decide/pods/declarations.ts';
+import type { SetChange } from '../../../recover/decide/pods/types.ts';
+import type { Findings } from '../../../recover/statefulset/plan.ts';
+import { type ExaminedPod, statusOf } from '../../../recover/statefulset/pod-state.ts';
+import type { Confirmation } from '../../../recover/statefulset/run.ts';
+import type { Session } from '../../../recover/statefulset/session.ts';
 import type { Step } from '../../../step.ts';
 import type { CommandResult } from '../../command.ts';
 import { ask, type Screen, type Subject } from '../call.ts';
-import { asOldMember } from './examine.ts';
-import { requirePermissions, type Session } from './session.ts';
+import type { RecoverInvocation } from '../flags.ts';
 
 const OBJECTIONS = { 'other-history': ', but not the history of the backups', superseded: ', of a cluster that was superseded' };
 
-export function subjectOf({ invocation }: Session, cluster: string, { name, member }: Pick<ExaminedPod, 'name' | 'member'>): Subject {
-  const context = { signal: invocation.context.signal, cluster: { name: cluster } };
-  return { invocation, context, member: { name, platform: 'statefulset', dataDir: member.dataDir } };
+export interface SetCall {
+  readonly invocation: RecoverInvocation;
+  readonly session: Session;
+  readonly findings: Findings;
+}
+
+export function subjectOf({ invocation, session }: SetCall, cluster: string, name: string): Subject {
+  const { signal, members, command } = session;
+  const { dataDir = '' } = members.find((each) => each.name === name) ?? {};
+  return {
+    invocation: { ...invocation, context: { ...invocation.context, signal }, options: { ...invocation.options, lost: [...command.lost] } },
+    context: { signal, cluster: { name: cluster } },
+    member: { name, platform: 'statefulset', dataDir },
+  };
 }
 
 export function placeOf({ kubectl: { context, namespace }, set }: Session): string {
@@ -48,70 +58,26 @@ export function podsJson({ kubectl, set }: Session, pods: readonly ExaminedPod[]
   };
 }
 
-export function needsNewClaim({ volume }: ExaminedPod): boolean {
-  return volume.kind === 'absent' || volume.kind === 'unknown';
-}
-
-/** Checks now that PVCs can be replaced later. @returns the warnings for the screen */
-export async function checkNewClaims({ kubectl, set, invocation }: Session, pods: readonly ExaminedPod[]): Promise<string[]> {
-  const renewed = pods.filter(needsNewClaim);
-  const lost = renewed.filter(({ volume }) => volume.kind === 'unknown');
-  for (const { member, claims, volume } of renewed) if (volume.kind === 'unknown' || claims.length === 0) claimsOf(set, member);
-  const release = [
-    ['delete', 'persistentvolumeclaims'],
-    ['get', 'persistentvolumes', ''],
-    ['patch', 'persistentvolumes', ''],
-  ] as const;
-  if (renewed.length > 0)
-    await requirePermissions(
-      kubectl,
-      [['create', 'persistentvolumeclaims'], ...(lost.length > 0 ? release : [])],
-      invocation.context.signal,
-    );
-  return lost.map(
-    ({ name, claim }) => `${name} gets a new PVC ${claim}. Its PersistentVolume is kept, but \`--undo\` does not bind it again`,
-  );
-}
-
 export function retainedSteps({ kubectl }: Session, volumes: readonly string[]): Step[] {
   const title = 'delete the PersistentVolumes of the lost members, when you no longer need their data';
   return volumes.length === 0 ? [] : [{ title, commands: [kubectl.line('get', 'pv', ...volumes)], decision: true }];
 }
 
 interface PodQuestion {
+  /** Completes `confirmation required: ...`. */
   readonly what: string;
-  readonly pods: readonly ExaminedPod[];
-  /** The pods that the steps stop or write to. */
-  readonly touched: readonly ExaminedPod[];
-  /** As a helper pod has seen them. */
-  readonly clusters?: readonly OldCluster[];
-  /** The members that an earlier run has accepted in `--lost`. */
-  readonly declared?: readonly string[];
+  readonly subject: Subject;
+  readonly screen: Screen;
 }
 
-/** @returns the result of a dry run, or the names of the members that the operator declared off */
-export async function askAboutPods(subject: Subject, screen: Screen, question: PodQuestion): Promise<CommandResult | string[]> {
-  const { what, pods, touched, clusters: seen = [], declared = [] } = question;
-  const responds = ({ name }: ExaminedPod): boolean =>
-    seen[0]?.members.some((each) => each.name === name && each.state === 'responds') === true;
-  // A member that responds from a node that is not ready is not off.
-  const members = pods.map((pod) => ({
-    ...asOldMember(pod),
-    ...(pod.volume.kind === 'unknown' && responds(pod) && { state: 'responds' as const }),
-  }));
-  const listed = seen[0]?.members ?? [];
-  const isPod = ({ name, peerUrls }: OldMember): boolean =>
-    pods.some((pod) => pod.name === name || pod.member.peerUrls.some((url) => peerUrls.includes(url)));
-  const outsiders = listed.filter((each) => !each.learner && !isPod(each));
-  const earlier = declared.map((name): OldMember => ({ id: name, name, peerUrls: [], clientUrls: [], learner: false, state: 'unknown' }));
-  const clusters = [
-    { clusterId: undefined, members: [...members, ...outsiders, ...earlier] },
-    ...seen.map(({ clusterId }) => ({ clusterId, members: [] })),
-  ];
-  const findRefusal = (lost: readonly OldMember[]): Refusal | undefined => {
-    const names = lost.map(({ name }) => name);
-    return findOutsiders(outsiders, listed, names) ?? findUndeclaredPods(touched, names);
-  };
-  const answer = await ask(subject, screen, { what, clusters, findRefusal });
-  return Array.isArray(answer) ? [...new Set(answer.map(({ name }) => name))] : answer;
+type Answer = { readonly kind: 'dry-run'; readonly result: CommandResult } | ({ readonly kind: 'confirmed' } & Confirmation);
+
+export async function confirmPlan(
+  { session, findings }: SetCall,
+  plan: SetChange,
+  { what, subject, screen }: PodQuestion,
+): Promise<Answer> {
+  const answer = await ask(subject, screen, { what, ...declarationsOf(plan, findings.pods, session.journal) });
+  if (!Array.isArray(answer)) return { kind: 'dry-run', result: answer };
+  return { kind: 'confirmed', loss: screen.loss, lost: answer.map(({ name }) => name) };
 }

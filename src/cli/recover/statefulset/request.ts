@@ -1,0 +1,96 @@
+/** Turns the flags of `recover --statefulset` into a request, and into the flags of its helper pods. */
+import { usageError } from '../../../errors.ts';
+import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
+import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
+import { parseOwner } from '../../../restore/directory/owner.ts';
+import { refused } from '../../../restore/errors.ts';
+import { durationOption, firstGiven } from '../../options.ts';
+import { printNote } from '../../output/terminal.ts';
+import { parseRestoreOptions } from '../../restore/options.ts';
+import { readPortableSource } from '../../restore/portable-flags.ts';
+import { jobInputOf, membersFor } from '../../restore/statefulset.ts';
+import { configuredStores, settingsForFile } from '../../selection.ts';
+import { asRestore, namedSourceOf, SOURCE_OPTIONS } from '../call.ts';
+import type { RecoverInvocation } from '../flags.ts';
+
+type Option = keyof RecoverInvocation['options'];
+
+const HOST_OPTIONS = [
+  'join',
+  'survivor',
+  'manifest',
+  'fromWalDir',
+  'etcd',
+  'etcdutl',
+  'newCa',
+  'nodeName',
+  'apiserverAdvertiseAddress',
+  'criSocket',
+] as const;
+
+/** The helper pods get these options as the operator gave them. */
+const FORWARDED: readonly string[] = [
+  ...SOURCE_OPTIONS,
+  ...(['store', 'salvage', 'acceptSuspect', 'acceptUnsigned', 'degraded', 'timeout'] satisfies Option[]),
+  ...(['bumpRevision', 'markCompacted', 'bump', 'only', 'without', 'defragmented', 'etcdVersion'] satisfies Option[]),
+];
+
+/** @throws WardenError `usage` */
+export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest {
+  const { options, output } = invocation;
+  const misplaced = firstGiven(options, HOST_OPTIONS);
+  if (misplaced !== undefined) throw usageError(`--statefulset does not work with ${misplaced}`, 'one run recovers all pods');
+  if (options.image !== undefined && options.baseImage !== undefined) throw usageError('specify either --image or --base-image, not both');
+  const [namespace, name] = parseReference(options.statefulset ?? '');
+  return {
+    kubeContext: options.context,
+    namespace,
+    name,
+    command: {
+      mode: options.undo === true ? 'undo' : 'recover',
+      named: namedSourceOf(invocation),
+      lost: options.lost ?? [],
+      wanted: options.fromDataDir ?? options.member,
+    },
+    isDryRun: options.dryRun === true,
+    timeoutMs: durationOption(invocation, 'timeout', 1),
+    width: output.errWidth,
+    readSettings: (found) => readSettings(invocation, found),
+    warn: (message) => printNote(output, message, 'warning'),
+  };
+}
+
+async function readSettings(invocation: RecoverInvocation, found: FoundSet): Promise<HelperSettings> {
+  const { options, loaded, context } = invocation;
+  const { set, warden } = found;
+  const restore = asRestore({ ...invocation, options: { ...options, fromDataDir: undefined, onto: undefined, salvage: undefined } });
+  const parsed = parseRestoreOptions(restore, undefined, '');
+  const known = parsed.members.initialCluster ?? found.initialCluster;
+  const { members, initialCluster } = membersFor({ ...parsed, members: { ...parsed.members, initialCluster: known } }, set);
+
+  // An etcd-warden container has its own stores.
+  const { from, cluster } = loaded.selected;
+  const stores = from.length === 0 && warden === undefined ? configuredStores(loaded) : from;
+  const portable = await readPortableSource(restore, settingsForFile(loaded), { stores, cluster, isEncrypted: false });
+  const local = portable.stores.find((each) => each.type === 'local');
+  if (local !== undefined)
+    throw refused(`the pods cannot read ${local.path}, a directory on this host`, 'name a bucket with --from; `etcd-warden copy` fills it');
+
+  const owner = options.owner === undefined ? undefined : await parseOwner(options.owner, context.signal);
+  const forwarded = Object.fromEntries(Object.entries(options).filter(([key]) => FORWARDED.includes(key)));
+  return {
+    input: { ...jobInputOf(restore, { set, warden }, portable), members, owner },
+    images: { own: options.image?.trim() || undefined, base: options.baseImage?.trim() || undefined },
+    request: { initialCluster, arguments: invocation.arguments, options: forwarded },
+  };
+}
+
+/** Accepts NAME and NAMESPACE/NAME, also with the type as kubectl prints it. */
+function parseReference(text: string): readonly [namespace: string | undefined, name: string] {
+  const parts = /^(?:(?!(?:sts|statefulsets?)\/)([a-z0-9-]+)\/)?(?:(?:sts|statefulsets?)(?:\.apps)?\/)?([a-z0-9][a-z0-9.-]*)$/.exec(
+    text.trim().toLowerCase(),
+  );
+  if (parts === null)
+    throw usageError(`--statefulset must be NAMESPACE/NAME, not ${JSON.stringify(text)}`, '`kubectl get statefulsets -A` lists them');
+  return [parts[1], parts[2]!];
+}

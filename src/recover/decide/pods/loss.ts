@@ -1,0 +1,96 @@
+/** Adds the volumes of a StatefulSet to the account of the writes that a command gives up. */
+import { accountOf, unreadable } from '../../../loss/account.ts';
+import type { Evidence, History, LossAccount, OtherHistory } from '../../../loss/types.ts';
+import { contentOf, hasOldDataAside, podsWith } from './progress.ts';
+import type { Histories, PastPodRun, PodFacts, RebuildVerdict, Written } from './types.ts';
+import { diskOf, isNewerLog, mayContain, newestFirst } from './volumes.ts';
+
+const UNCOMPARED: Evidence = { kind: 'none', reason: 'its records were not compared with the kept data' };
+const CURRENT_DATA: History = { kind: 'disk', name: 'the data of the pods', revision: undefined };
+const OLD_DATA: History = { kind: 'disk', name: 'the old data', revision: undefined };
+
+/** The account of steps that move no data. */
+export const NO_LOSS = accountOf(CURRENT_DATA, []);
+
+export function lossOf({ kept, others, omissions }: Histories): LossAccount {
+  return accountOf(kept, others, omissions);
+}
+
+function historyOf({ name, claim, volume }: PodFacts, evidence: Evidence): OtherHistory {
+  if (volume.kind === 'unknown') return { ...unreadable('disk', claim, volume.reason), remainsIn: 'its PersistentVolume' };
+  if (volume.kind !== 'data') return unreadable('member', name, 'its data is gone');
+  const { revision, waiting, unfit, doubts } = volume.disk;
+  const flaw = unfit === true ? `it is unusable: ${doubts.at(-1)}` : undefined;
+  if (flaw !== undefined && revision === undefined) return unreadable('disk', claim, flaw);
+  return { kind: 'disk', name: claim, revision, unapplied: waiting, evidence, flaw };
+}
+
+/** Someone may have started the pod since the last run. */
+function uncomparedOf(pod: PodFacts): OtherHistory {
+  return { ...historyOf(pod, UNCOMPARED), isWritable: pod.isRunning };
+}
+
+/** The verdict accounts for the data on the builder's volume, and with it for every volume that it contains. */
+export function rebuildHistoriesOf(builder: PodFacts, pods: readonly PodFacts[], { histories, comparisons }: RebuildVerdict): Histories {
+  const own = diskOf(builder);
+  const volumes = pods.flatMap((pod) => {
+    const disk = diskOf(pod);
+    if (own === undefined || disk === undefined) return [historyOf(pod, UNCOMPARED)];
+    if (pod === builder) return [];
+    const evidence = comparisons[pod.name] ?? UNCOMPARED;
+    const isContained = evidence.kind === 'same' && mayContain(own, disk) && !isNewerLog(disk, own);
+    if (isContained) return [];
+    // The comparison was with the builder's volume, which says nothing about a backup.
+    return [historyOf(pod, histories.kept.kind === 'disk' ? evidence : UNCOMPARED)];
+  });
+  return { ...histories, others: [...volumes, ...histories.others] };
+}
+
+/** What was confirmed still holds. The volumes that may have changed since add to it. */
+export function resumeLossOf(run: PastPodRun, touched: readonly PodFacts[]): LossAccount {
+  const changed = touched.filter((pod) => contentOf(pod, run) === 'advanced' || pod.volume.kind === 'unknown' || pod.isRunning);
+  const others = [...changed.map(uncomparedOf), ...run.histories.others];
+  return lossOf({ ...run.histories, others });
+}
+
+/** The members of the new cluster have the same writes, so this one stands for all. */
+export function newestBuiltOf(run: PastPodRun, pods: readonly PodFacts[]): PodFacts | undefined {
+  return newestFirst(podsWith('new', pods, run))[0];
+}
+
+/** @param stored the backups and the change log of the new cluster */
+export function undoLossOf(run: PastPodRun, pods: readonly PodFacts[], stored: readonly OtherHistory[], written: Written): LossAccount {
+  const newest = newestBuiltOf(run, pods);
+  const isWritable = podsWith('new', pods, run).some(({ isRunning }) => isRunning);
+  const built = newest === undefined ? [] : [{ ...historyOf(newest, evidenceSinceStart(run, written)), isWritable }];
+  const reached = BigInt(built[0]?.revision ?? 0);
+  const onlyStored = stored.filter(({ revision }) => revision === undefined || BigInt(revision) > reached);
+  const unread = podsWith('none', pods, run).filter(({ name, isRunning }) => name in run.oldData || isRunning);
+  const source = returnsSource(run, pods) ? [] : [sourceOf(run)];
+  const others = [...built, ...onlyStored, ...unread.map(uncomparedOf), ...source];
+  return accountOf(OLD_DATA, others, written.kind === 'counted' ? written.omissions : []);
+}
+
+/** etcd-warden writes a few keys of its own, so the count of the clients' keys decides if there is one. */
+function evidenceSinceStart({ restoreRecord }: PastPodRun, written: Written): Evidence {
+  if (written.kind === 'counted' && written.omissions.length === 0) return { kind: 'contained' };
+  return restoreRecord === undefined ? UNCOMPARED : { kind: 'forked', after: restoreRecord.revision };
+}
+
+function sourceOf({ histories: { kept } }: PastPodRun): OtherHistory {
+  const name = kept.kind === 'disk' ? `the source on ${kept.name}` : kept.name;
+  return { ...kept, name, evidence: UNCOMPARED };
+}
+
+/** Unless the old data includes the source of the recovery, it may lack writes that the recovery has brought back. */
+function returnsSource(run: PastPodRun, pods: readonly PodFacts[]): boolean {
+  if (run.rebuild.source.kind !== 'disk') return false;
+  return pods.some((pod) => pod.name === run.builder && (hasOldDataAside(pod, run) || contentOf(pod, run) === 'old'));
+}
+
+/** The helper pod of a member whose volume cannot be read sees an empty directory. */
+export function repairLossOf(pod: PodFacts, loss: LossAccount): LossAccount {
+  if (pod.volume.kind !== 'unknown') return loss;
+  const kept = { ...loss.kept, revision: loss.kept.revision ?? undefined };
+  return accountOf(kept, [historyOf(pod, UNCOMPARED)], loss.givenUp);
+}

@@ -1,0 +1,54 @@
+/** Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run. */
+import type { DataSource } from '../../../restore/candidates/types.ts';
+import type { PastPodRun, PodFacts } from './types.ts';
+import { diskOf, hasWrites } from './volumes.ts';
+
+/**
+ * `new`: the data that the run has built. `old`: the data that it found. `advanced`: that data, with later raft entries.
+ * `foreign`: writes that the journal does not explain. `none`: no write can be read.
+ */
+export type Content = 'new' | 'old' | 'advanced' | 'foreign' | 'none';
+
+export function contentOf(pod: PodFacts, run: PastPodRun): Content {
+  const disk = diskOf(pod);
+  if (disk?.clusterId === undefined) return 'none';
+  if (disk.clusterId === run.successor) return 'new';
+  if (!hasWrites(disk)) return 'none';
+  if (run.before === undefined) return 'old';
+
+  const before = run.before[pod.name];
+  if (before === undefined || before.isEmpty) return 'foreign';
+  // A restore by hand can have the old cluster ID, but then the old data is not in its place.
+  const isOldDataAside = pod.moved.some((path) => !before.movedBefore.includes(path));
+  if (isOldDataAside) return 'foreign';
+  const oldIds = [before, ...run.rebuild.clusters].map(({ clusterId }) => clusterId);
+  return oldIds.includes(disk.clusterId) ? compareIndexes(disk, before.index) : 'foreign';
+}
+
+function compareIndexes({ index }: DataSource, indexAtStop: string | undefined): Content {
+  if (index === indexAtStop) return 'old';
+  return BigInt(index ?? 0) > BigInt(indexAtStop ?? 0) ? 'advanced' : 'foreign';
+}
+
+export function podsWith(content: Content, pods: readonly PodFacts[], run: PastPodRun): PodFacts[] {
+  return pods.filter((pod) => contentOf(pod, run) === content);
+}
+
+/** @returns why the steps of the run would now move data that it knows nothing about */
+export function findOvertaking(run: PastPodRun, pods: readonly PodFacts[]): string | undefined {
+  // After this step, an undo moves no data.
+  if (run.done.includes('undo-restore')) return undefined;
+  const [pod] = podsWith('foreign', pods, run);
+  if (pod === undefined) return undefined;
+  return `${pod.claim} holds data of cluster ${diskOf(pod)?.clusterId} by now, which that run has neither found nor built`;
+}
+
+/** Whether GitOps is still paused, or the retention policy of the PVCs is still changed. */
+export function hasChangedSettings({ paused, retention }: Pick<PastPodRun, 'paused' | 'retention'>): boolean {
+  return paused.length > 0 || retention !== undefined;
+}
+
+/** Whether the run has moved the old data of this pod aside, and it is still there. */
+export function hasOldDataAside({ name, moved }: PodFacts, { oldData }: PastPodRun): boolean {
+  return moved.some((path) => oldData[name]?.includes(path));
+}

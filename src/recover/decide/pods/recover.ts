@@ -1,0 +1,156 @@
+/** Decides between a resume, a repair and a rebuild of a StatefulSet. */
+import { isUnfinished, RECORD_STEP, unfinishedRefusal } from '../progress.ts';
+import { Refusal } from '../refusal.ts';
+import { lossOf, rebuildHistoriesOf, repairLossOf, resumeLossOf } from './loss.ts';
+import { STOP_STEPS } from './order.ts';
+import { contentOf, findOvertaking, hasChangedSettings, podsWith } from './progress.ts';
+import { settleRivals } from './rivals.ts';
+import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan } from './types.ts';
+import { findTwoHistories, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
+
+type Outcome = SetGather | Refusal | SetPlan;
+
+const UNDO = '`etcd-warden recover --undo`';
+
+export function decideSetRecovery(facts: SetFacts): Outcome {
+  const { journal, pods } = facts;
+  if (pods === undefined) return { action: 'gather', fact: 'pods' };
+  const byJournal = journal && decideByJournal(facts, journal, pods);
+  return byJournal ?? decideAfresh(facts, pods);
+}
+
+/** @returns undefined if the last run has no bearing on this command */
+function decideByJournal(facts: SetFacts, run: PastPodRun, pods: readonly PodFacts[]): Outcome | undefined {
+  if (!isUnfinished(run)) return undefined;
+  if (run.state === 'running' && run.mayHaveServed === true) return decideLastSteps(facts, run, pods);
+  if (findOvertaking(run, pods) !== undefined) return undefined;
+  if (run.state === 'undoing') return new Refusal('unfinished', 'an undo has not finished', `run ${UNDO} again`);
+  // It has not touched a volume.
+  if (run.successor === undefined) return undefined;
+  if (facts.command.named !== run.rebuild.named) return unfinishedRefusal(run, 'a different recovery has not finished');
+  return findChangeSinceStop(run, pods) ?? decideResume(facts, run, pods, stepsToRepeat(run, pods));
+}
+
+/** The steps after the start need no source, so a plain `recover` finishes them too. */
+function decideLastSteps(facts: SetFacts, run: PastPodRun, pods: readonly PodFacts[]): Outcome | undefined {
+  const { command, set } = facts;
+  if (command.named !== '' && command.named !== run.rebuild.named) return undefined;
+  const built = podsWith('new', pods, run).filter(usableDiskOf);
+  const working = run.done.includes(RECORD_STEP) ? built.filter(({ isRunning }) => isRunning) : built;
+  // The new cluster has had a disaster of its own.
+  if (!isMajority(working, pods)) return undefined;
+  return decideResume(facts, run, [], set.replicas === 0 ? ['start-etcd'] : []);
+}
+
+function findChangeSinceStop(run: PastPodRun, pods: readonly PodFacts[]): Refusal | undefined {
+  const [advanced] = podsWith('advanced', pods, run);
+  if (advanced !== undefined && run.rebuild.named === '')
+    return new Refusal(
+      'quorum-returned',
+      `${advanced.claim} has received newer data since this recovery stopped the pods`,
+      `run ${UNDO}, and then \`etcd-warden recover\` again`,
+    );
+  if (pods.some((pod) => pod.name === run.builder && canBuild(pod, run))) return undefined;
+  return new Refusal(
+    'unfinished',
+    `the data of this recovery is on the volume of ${run.builder}, which cannot be read`,
+    `fix that, or run ${UNDO}`,
+  );
+}
+
+function canBuild(builder: PodFacts, run: PastPodRun): boolean {
+  if (run.restoreRecord !== undefined) return contentOf(builder, run) === 'new';
+  return run.rebuild.source.kind !== 'disk' || !needsNewPvc(builder);
+}
+
+function stepsToRepeat(run: PastPodRun, pods: readonly PodFacts[]): string[] {
+  const isCopied = pods.every((pod) => contentOf(pod, run) === 'new');
+  return [...STOP_STEPS, 'replace-claims', ...(isCopied ? [] : ['copy'])];
+}
+
+/** The source stays as it was confirmed. Everything else is checked again. */
+function decideResume(
+  { command, surroundings }: SetFacts,
+  run: PastPodRun,
+  touched: readonly PodFacts[],
+  again: readonly string[],
+): Outcome {
+  if (surroundings === undefined) return { action: 'gather', fact: 'surroundings' };
+  const clusters = settleRivals(surroundings, run, command.lost);
+  if (clusters instanceof Refusal) return clusters;
+  return { action: 'resume', clusters, touched, again, loss: resumeLossOf(run, touched) };
+}
+
+/** The member with the newest data decides on a rebuild. With a quorum, each member decides on its own repair. */
+function decideAfresh(facts: SetFacts, pods: readonly PodFacts[]): Outcome {
+  const { wanted } = facts.command;
+  const [first, ...rest] = wanted === undefined ? newestFirst(pods) : pods.filter((pod) => isNamed(pod, wanted));
+  if (first !== undefined) return followVerdict(facts, pods, { pod: first, rest, skipped: [] });
+  const claims = pods.map(({ claim }) => claim).join(', ');
+  return new Refusal('unrelated', `${wanted} is neither a member nor its PVC`, `use one of ${claims}`, 'usage');
+}
+
+/** Also accepts the type that kubectl prints, as in `pvc/data-etcd-0`. */
+function isNamed({ name, podName, claim }: PodFacts, given: string): boolean {
+  const word = given.trim().toLowerCase();
+  return [name.toLowerCase(), podName, claim].includes(word.replace(/^[a-z]+\//, ''));
+}
+
+/** The pod that is asked now, those that come after it, and the members whose data has turned out to be unusable. */
+interface Turn {
+  readonly pod: PodFacts;
+  readonly rest: readonly PodFacts[];
+  readonly skipped: readonly string[];
+}
+
+function followVerdict(facts: SetFacts, pods: readonly PodFacts[], turn: Turn): Outcome {
+  const { pod, skipped } = turn;
+  const member = pod.name;
+  const verdict = facts.verdicts.get(member);
+  if (verdict === undefined) return { action: 'gather', fact: 'verdict', member, skipped };
+  if (verdict.action === 'rebuild') return decideRebuild(facts, pods, turn, verdict);
+  if (verdict.action === 'skip') {
+    const [next, ...rest] = turn.rest;
+    if (next !== undefined) return followVerdict(facts, pods, { pod: next, rest, skipped: [...skipped, member] });
+    const hint = 'to use older data anyway, name it: a backup ID, --at, or --from-data-dir with a PVC';
+    return new Refusal('newer-elsewhere', `on ${pod.claim}: ${verdict.reason}`, hint);
+  }
+
+  const { journal } = facts;
+  if (journal !== undefined && isUnfinished(journal) && hasChangedSettings(journal))
+    return new Refusal('unfinished', 'the cluster has a quorum, and an unfinished `recover` has changed settings', `run ${UNDO}`);
+  if (verdict.action === 'repair') return { action: 'repair', member, touched: [pod], loss: repairLossOf(pod, verdict.loss) };
+  const [next, ...rest] = brokenFirst(turn.rest, verdict.broken);
+  if (next === undefined) return { action: 'none', why: 'healthy', member };
+  return followVerdict(facts, pods, { pod: next, rest, skipped });
+}
+
+/** A member that works does not need its volume read. */
+function brokenFirst(pods: readonly PodFacts[], broken: readonly string[]): PodFacts[] {
+  const isBroken = ({ name }: PodFacts): boolean => broken.includes(name);
+  const asked = pods.filter((pod) => isBroken(pod) || pod.volume.kind !== 'unknown');
+  return asked.toSorted((a, b) => Number(isBroken(b)) - Number(isBroken(a)));
+}
+
+function decideRebuild(
+  { command, set, journal }: SetFacts,
+  pods: readonly PodFacts[],
+  { pod, skipped }: Turn,
+  verdict: RebuildVerdict,
+): Outcome {
+  const candidates = pods.filter(({ name }) => !skipped.includes(name));
+  const refusal = command.named === '' ? findTwoHistories(pod, candidates, verdict.comparisons) : undefined;
+  if (refusal !== undefined) return refusal;
+  const histories = rebuildHistoriesOf(pod, pods, verdict);
+  const isIntact = isMajority(candidates.filter(usableDiskOf), pods);
+  return {
+    action: 'rebuild',
+    member: pod.name,
+    skipped,
+    clusters: verdict.clusters,
+    touched: pods,
+    histories,
+    loss: lossOf(histories),
+    startMaySuffice: set.replicas === 0 && isIntact && !isUnfinished(journal),
+  };
+}

@@ -1,0 +1,140 @@
+/** Opens a StatefulSet for `recover`: checks it and the permissions, takes the lock, and cleans up afterwards. */
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
+import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
+import { type EtcdStatefulSet, findEtcd } from '../../platform/statefulset/read.ts';
+import { refused } from '../../restore/errors.ts';
+import type { PodMember, WardenContainer } from '../../restore/plan/statefulset/types.ts';
+import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
+import { command } from '../../util/quote.ts';
+import { closest } from '../../util/suggestions.ts';
+import { lostOf } from '../decide/pods/declarations.ts';
+import type { SetCommand, SetShape } from '../decide/pods/types.ts';
+import { findGitOps, type FoundGitOps } from './gitops.ts';
+import { Helpers, type HelperSettings } from './helpers.ts';
+import { JournalStore, type PodJournal } from './journal.ts';
+import { PERMISSIONS, requirePermissions } from './permissions.ts';
+
+const CLEAN_UP_TIMEOUT_MS = 20_000;
+
+type Context = Pick<JobContext, 'signal' | 'progress' | 'now' | 'logger'>;
+
+export interface FoundSet {
+  readonly set: EtcdStatefulSet;
+  readonly warden: WardenContainer | undefined;
+  /** From the last recovery, if the StatefulSet has no replicas and so does not show its members. */
+  readonly initialCluster: string | undefined;
+}
+
+export interface SessionRequest {
+  readonly kubeContext: string | undefined;
+  readonly namespace: string | undefined;
+  readonly name: string;
+  readonly command: SetCommand;
+  readonly isDryRun: boolean;
+  /** The value of `--timeout`. */
+  readonly timeoutMs: number | undefined;
+  /** The width of the terminal, for the tables that a helper pod renders. */
+  readonly width: number;
+  /** Applies the operator's flags to what was found. */
+  readonly readSettings: (found: FoundSet) => Promise<HelperSettings>;
+  readonly warn: (message: string) => void;
+}
+
+/** Its signal also aborts if the lock is lost. */
+export interface Session extends Context, Pick<SessionRequest, 'command' | 'timeoutMs' | 'width'> {
+  readonly kubectl: Kubectl;
+  readonly set: EtcdStatefulSet;
+  readonly shape: SetShape;
+  readonly gitOps: FoundGitOps;
+  readonly members: readonly PodMember[];
+  readonly initialCluster: string;
+  readonly helpers: Helpers;
+  readonly store: JournalStore;
+  /** Of the last recovery of this StatefulSet. */
+  readonly journal: PodJournal | undefined;
+}
+
+export async function withSession<T>(request: SessionRequest, context: Context, work: (session: Session) => Promise<T>): Promise<T> {
+  const { name, isDryRun } = request;
+  context.progress({ step: 'look', message: `reading the StatefulSet ${name}` });
+  const kubectl = await Kubectl.open(request.kubeContext, request.namespace, context.signal);
+  await requirePermissions(kubectl, PERMISSIONS, context.signal);
+  const ended = new AbortController();
+  const store = new JournalStore(kubectl, name, AbortSignal.any([context.signal, ended.signal]));
+  const cleanUps = [(late: AbortSignal) => store.unlock(late)];
+  try {
+    if (!isDryRun) await store.lock(context.progress);
+    const session = await readSession(request, kubectl, store, { ...context, signal: store.signal });
+    const { helpers } = session;
+    if (!isDryRun) await helpers.removeEarlier();
+    cleanUps.unshift((late) => helpers.closeAll(late));
+    await helpers.createFilesSecret();
+    return await work(session);
+  } finally {
+    ended.abort();
+    for (const cleanUp of cleanUps) {
+      const failure = await cleanUp(AbortSignal.timeout(CLEAN_UP_TIMEOUT_MS)).catch(asError);
+      if (failure instanceof Error) request.warn(`the next run cleans up after this one: ${failure.message}`);
+    }
+  }
+}
+
+async function readSession(request: SessionRequest, kubectl: Kubectl, store: JournalStore, context: Context): Promise<Session> {
+  const { name, timeoutMs, width } = request;
+  const { set, objects } = await readObjects(kubectl, name, context.signal);
+  const uid = textOf(partOf(set.object, 'metadata', 'uid'));
+  const [{ journal, retired }, gitOps] = await Promise.all([store.read(uid), findGitOps(kubectl, set, context.signal)]);
+  const settings = await request.readSettings({
+    set,
+    warden: findWardenContainer(objects, set),
+    initialCluster: set.replicas === 0 ? (journal ?? retired)?.initialCluster : undefined,
+  });
+  const deletesPvcs = partOf(set.object, 'spec', 'persistentVolumeClaimRetentionPolicy', 'whenScaled') === 'Delete';
+  return {
+    ...context,
+    command: { ...request.command, lost: lostOf(request.command.lost, journal) },
+    timeoutMs,
+    width,
+    kubectl,
+    set,
+    shape: { name, replicas: set.replicas, deletesPvcs, hasGitOps: gitOps.pausable.length > 0 },
+    gitOps,
+    members: settings.input.members,
+    initialCluster: settings.request.initialCluster,
+    helpers: new Helpers(kubectl, settings, context),
+    store,
+    journal,
+  };
+}
+
+async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal): Promise<{ set: EtcdStatefulSet; objects: JsonObject[] }> {
+  // They only provide the image and the stores, which flags can name too.
+  const listing = ['deployments', 'cronjobs', 'statefulsets'].map((type) => kubectl.get([type], signal).catch(() => []));
+  const [[object], ...lists] = await Promise.all([kubectl.get([`statefulset/${name}`], signal), ...listing]);
+  if (object === undefined) {
+    const near = closest(name, lists.at(-1)!.map(nameOf));
+    throw new WardenError('usage', `the namespace ${kubectl.namespace} has no StatefulSet ${name} (context ${kubectl.context})`, {
+      hint: near === undefined ? '`kubectl get statefulsets -A` lists them' : `did you mean ${near}?`,
+    });
+  }
+  const owner = listOf(partOf(object, 'metadata', 'ownerReferences')).find((each) => partOf(each, 'controller') === true);
+  if (owner !== undefined)
+    throw refused(
+      `the StatefulSet ${name} belongs to the ${textOf(partOf(owner, 'kind'))} ${textOf(partOf(owner, 'name'))}, whose operator would undo every step`,
+      `use the recovery of that operator. It can take a backup as a file: \`${command('etcd-warden', 'export', 'latest', 'snapshot.db')}\``,
+    );
+  const { container } = findEtcd([object]);
+  const references = [
+    ...listOf(container['envFrom']).map((each) => partOf(each, 'configMapRef', 'name')),
+    ...listOf(container['env']).map((each) => partOf(each, 'valueFrom', 'configMapKeyRef', 'name')),
+  ];
+  const configMaps = await kubectl.get(
+    [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`),
+    signal,
+  );
+  // The sidecar of another StatefulSet has the stores of another etcd.
+  return { set: findEtcd([object, ...configMaps]), objects: lists.slice(0, -1).flat() };
+}
