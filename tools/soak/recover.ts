@@ -1,5 +1,6 @@
 /** Implements `npm run soak -- --recover`: runs the simulation of `recover` with one seed after another. */
 import { setImmediate as yieldToSignals } from 'node:timers/promises';
+import { simulatePods } from '../../test/support/recovery-model/pods/simulate.ts';
 import { simulate } from '../../test/support/recovery-model/simulate.ts';
 import { Violation } from '../../test/support/recovery-model/world.ts';
 import { printLine, printTitle } from '../demo/output.ts';
@@ -12,6 +13,7 @@ export async function soakRecover({ minutes, seed: first }: { readonly minutes: 
   for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; seed++) {
     try {
       simulate(seed, outcomes);
+      simulatePods(seed, outcomes);
     } catch (error) {
       if (!(error instanceof Violation)) throw error;
       printLine(`VIOLATION: ${error.message}`);
