@@ -1,7 +1,7 @@
 /** What `recover --statefulset` refuses, and the disasters in which a wrong choice would lose data. The tests build on each other. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
-import { EtcdPods, IMAGE, MEMBERS } from '../support/nodes/etcd-pods.ts';
+import { definitionOf, EtcdPods, IMAGE, MEMBERS } from '../support/nodes/etcd-pods.ts';
 import { useCluster } from '../support/nodes/shared.ts';
 import { until } from '../support/processes.ts';
 
@@ -14,13 +14,6 @@ let cluster: Cluster;
 let pods: EtcdPods;
 
 const kubectl = (...lines: readonly string[]) => cluster.paste(lines.map((line) => `${pods.kubectl} ${line}`));
-const stopAll = () => kubectl('scale statefulset etcd --replicas=0', `wait --for=delete pod ${MEMBERS.join(' ')} --timeout=3m`);
-
-function definitionOf(plural: string, group: string, kind: string): object {
-  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
-  const spec = { group, scope: 'Namespaced', names: { plural, kind }, versions: [{ name: 'v1', served: true, storage: true, schema }] };
-  return { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition', metadata: { name: `${plural}.${group}` }, spec };
-}
 
 describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_800_000 }, () => {
   beforeAll(async () => {
@@ -30,7 +23,9 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   }, 1_200_000);
 
   test('a missing image, a wrong name, an operator and missing permissions are refused before anything changes', async () => {
-    expect(await pods.recover([], { code: 2 })).toMatch(/no etcd-warden container .* --image/);
+    expect(await pods.recover(['--base-image', 'base:missing'], { code: 14 })).toMatch(
+      /bitnami\/etcd.*; nor the image base:missing.* --base-image/,
+    );
     expect(await pods.recover(['--image', 'etcd-warden:missing'], { code: 14 })).toMatch(/cannot run the image etcd-warden:missing/);
     expect(await pods.recover(['--statefulset', 'BARE/sts/ectd'], { code: 2 })).toContain('did you mean etcd?');
     expect(await pods.recover(['--context', 'other'], { code: 2 })).toContain('the kubeconfig has no context other');
@@ -68,7 +63,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   });
 
   test('a wrong setting is named, and the intact data is not rebuilt', async () => {
-    await stopAll();
+    await pods.stopAll();
     await kubectl('set env statefulset/etcd ETCD_ELECTION_TIMEOUT=soon', 'scale statefulset etcd --replicas=3');
     for (const pod of MEMBERS)
       await until(
@@ -77,17 +72,17 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
         WAIT,
       );
     expect(await pods.recover(WITH_IMAGE, { code: 14 })).toMatch(/the data of etcd-\d is intact, but its etcd exits with .*soon/);
-    await stopAll();
+    await pods.stopAll();
     await kubectl('set env statefulset/etcd ETCD_ELECTION_TIMEOUT-');
     expect(await pods.recover([...WITH_IMAGE, '--dry-run'])).toMatch(/note: the StatefulSet is only scaled to 0.*nothing was changed/);
   });
 
   test('two emptied members that have formed a cluster with the old IDs do not replace the only one with the data', async () => {
-    await stopAll();
+    await pods.stopAll();
     for (const member of ['etcd-0', 'etcd-1']) await pods.inVolume(member, 'rm -r data');
     await kubectl('scale statefulset etcd --replicas=2');
     await until(() => cluster.workstation.succeeds(`${pods.kubectl} exec etcd-0 -- etcdctl put emptied 1`), 'they have no quorum', WAIT);
-    await stopAll();
+    await pods.stopAll();
     expect(await pods.recover(WITH_IMAGE, { code: 14 })).toMatch(/have different histories.*--from-data-dir data-etcd-2/);
   });
 
@@ -124,7 +119,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   });
 
   test('a volume that has missed the recovery joins the new cluster', async () => {
-    await stopAll();
+    await pods.stopAll();
     await pods.inVolume('etcd-1', 'mv data data.new && mv data.before-restore-*[0-9]Z data');
     await kubectl('scale statefulset etcd --replicas=3');
     await until(() => cluster.workstation.succeeds(`${pods.kubectl} exec etcd-0 -- etcdctl get first`), 'they have no quorum', WAIT);
@@ -133,6 +128,8 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   });
 
   test('an undo needs no store, and says that the old cluster had no quorum', async () => {
+    await pods.stopAll();
+    await pods.recover(WITH_IMAGE, PARTIAL);
     expect(await pods.recover([...WITH_IMAGE, '--undo'])).toMatch(/ETCD WILL BE DOWN.*UNDONE/);
     expect(await pods.recover([...WITH_IMAGE, '--undo'])).toContain('already undone');
   });
@@ -145,7 +142,7 @@ describe('a StatefulSet with a password, whose node is lost', { timeout: 1_800_0
     await pods.etcdctl('put first 1');
     // The chart passes the password in this way.
     await kubectl('create secret generic etcd --from-literal=ETCD_ROOT_PASSWORD=secret');
-    await stopAll();
+    await pods.stopAll();
     await kubectl('set env statefulset/etcd --from=secret/etcd', 'scale statefulset etcd --replicas=3');
     await pods.waitUntilHealthy();
     for (const args of ['user add root:secret', 'user grant-role root root', 'auth enable']) await pods.etcdctl(args);
