@@ -41,7 +41,7 @@ export async function readRestoreLoss(
 /** Returns what is damaged in the raft log of the source, or cannot be applied. */
 export function raftLogLossOf({ survivor }: PreparedRestore, { inPod = false } = {}): Omission[] {
   if (survivor === undefined) return [];
-  const { log, lostEntries = 0, noEtcd } = survivor;
+  const { log, lostEntries, noEtcd } = survivor;
   const messages = [...(log?.warnings ?? [])];
   if (lostEntries > 0 && noEtcd !== undefined) {
     const entries = lostEntries === 1 ? 'raft log entry' : `${lostEntries} raft log entries`;
