@@ -1,5 +1,6 @@
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
 import { isEveryVariantTested } from '../../tools/programs.ts';
+import { DAEMON_FINDINGS } from '../../src/telemetry/findings/daemon.ts';
 import { FINDINGS } from '../../src/telemetry/findings/findings.ts';
 
 /** Prometheus evaluates rules every minute by default. A longer interval is faster, but misses a short gap that would reset `for`. */
@@ -16,6 +17,7 @@ export interface AlertCase {
 }
 
 const C = 'cluster="prod",instance="a:9378"';
+const PROCESS = 'instance="a:9378"';
 const E = 'job="etcd",instance="m1:2381"';
 const LONG = 'x4500';
 
@@ -59,7 +61,12 @@ const FINDING_CASES = Object.fromEntries(
               alert.name,
               {
                 at: FINDINGS[alert.finding].urgent === true ? '0m' : '2h',
-                ...gauge('etcd_warden_finding', `${C},code="${alert.finding}",verdict="warn"`, 1, 0),
+                ...gauge(
+                  'etcd_warden_finding',
+                  `${alert.finding in DAEMON_FINDINGS ? PROCESS : C},code="${alert.finding}",verdict="warn"`,
+                  1,
+                  0,
+                ),
               },
             ],
           ]

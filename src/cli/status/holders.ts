@@ -32,7 +32,7 @@ export function workText(work: WorkReport, startAdvice: string | undefined, hasB
   const isScheduled = startAdvice !== undefined;
   if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
   const none = hasBackups
-    ? `NONE IS ACTIVE. Unless a daemon has just started, or a timer or a CronJob runs \`etcd-warden run --once\`, no scheduled backups are taken: ${startAdvice}`
+    ? `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken, except by a timer or a CronJob: ${startAdvice}, or schedule \`etcd-warden run --once\``
     : `none is active. Unless a timer or a CronJob runs \`etcd-warden maintain\`, the cluster gets no maintenance: ${startAdvice}`;
   return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
 }

@@ -123,10 +123,16 @@ function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: num
       {
         code: 'copies-missing',
         subject: store,
-        measured: `store ${store} lacks ${missing} ${missing === 1 ? 'backup' : 'backups'}; ${newestHere}`,
+        measured: `store ${store} lacks ${missingText(missing, inventory)}; ${newestHere}`,
       },
     ];
   });
+}
+
+/** With a change log, the number includes its segments. */
+function missingText(missing: number, inventory: StoresInventory | undefined): string {
+  if (inventory?.window === undefined) return missing === 1 ? '1 backup' : `${missing} backups`;
+  return missing === 1 ? '1 backup or segment' : `${missing} backups or segments`;
 }
 
 /** Reports only while members could still confirm a backup. With proofs disabled, or one backup a week, nothing is missing. */

@@ -113,7 +113,12 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
 
 function storeTable(stores: readonly PageStore[], nowMs: number): Html {
   const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, error }) => {
-    const problem = error === undefined ? missing > 0 && `missing ${count(missing, 'backup')}` : error === '' ? 'cannot be read' : error;
+    const problem =
+      error === undefined
+        ? missing > 0 && `missing ${missing} ${missing === 1 ? 'copy' : 'copies'}`
+        : error === ''
+          ? 'cannot be read'
+          : error;
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
       rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;
