@@ -30,6 +30,9 @@ export type ParsedKey =
 /** The name of a cluster or store must be safe in paths, object keys and metric labels. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 
+/** Follows the key of a change log segment in the key of its damage mark. */
+export const DAMAGE_MARK_SUFFIX = '.damaged';
+
 const BACKUP_OBJECT = /^([^/]+)\/([^./]+)\.(?:(db|index)\.zst(\.age)?|r(\d+)\.json|(files)\.tar\.zst\.age)$/;
 
 const MAX_INT64 = 2n ** 63n - 1n;

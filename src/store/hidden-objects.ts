@@ -3,6 +3,7 @@
  * object, so its oldest version is the one that etcd-warden wrote.
  */
 import { WardenError } from '../errors.ts';
+import { DAMAGE_MARK_SUFFIX } from '../format/object-keys.ts';
 import { compareKeys } from './keys.ts';
 import type { ObjectInfo, ObjectVersion, Store, Versions } from './types.ts';
 
@@ -65,7 +66,9 @@ export function withHiddenObjects(store: Store): Store {
       const hidden = await hiddenIn(prefix, options.signal);
       const visible = (await Array.fromAsync(store.list(prefix, options))).filter(({ key }) => !hidden.has(key));
       const added = [...hidden.values()].filter(({ key }) => key.startsWith(prefix) && compareKeys(key, options.startAfter ?? '') > 0);
-      yield* [...visible, ...added.map(infoOf)].sort((a, b) => compareKeys(a.key, b.key));
+      // A damage mark may be about what overwrote a segment, and must not hide the original.
+      const originals = [...visible, ...added.map(infoOf)].filter(({ key }) => !key.endsWith(DAMAGE_MARK_SUFFIX));
+      yield* originals.sort((a, b) => compareKeys(a.key, b.key));
     },
     // Retention would count the hidden backups, and remove visible ones in their favor.
     delete: () => Promise.reject(new WardenError('refused', `nothing is deleted from ${store.location} with --include-deleted`)),

@@ -16,6 +16,8 @@ import { listSegments, type Segment } from '../changes/segments/segments.ts';
 import { promisedWindow } from '../changes/store-bases.ts';
 import { WardenError } from '../errors.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
+import { withHiddenObjects } from '../store/hidden-objects.ts';
+import type { Versions } from '../store/types.ts';
 import { verifyChangeLog } from './verify-change-log.ts';
 import { verifySegment } from './verify-segment.ts';
 
@@ -76,6 +78,19 @@ describe('verifying the change log', () => {
     overwrite(it.disk, it.middle, it.intactBody);
     expect(await it.verify()).toMatchObject([OK, failed]);
     expect(await it.lastRevision()).toBe(103n);
+  });
+
+  test('does not hide the original of an overwritten segment from --include-deleted', async () => {
+    const { bucket, middle, segments, context, verify } = await recorded();
+    cut(bucket, middle);
+    await verify();
+    const versions: Versions = {
+      async *list() {
+        yield { key: middle.key, size: middle.bytes, modified: bucket.now, version: '1', state: 'old', digest: undefined };
+      },
+      isLocked: async () => true,
+    };
+    expect(await listSegments(withHiddenObjects({ ...bucket, versions }), 'prod', context)).toEqual(segments);
   });
 
   test('reports damage to the daemon once', async () => {

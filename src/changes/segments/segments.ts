@@ -9,6 +9,7 @@
  */
 import type { RandomBytes } from '../../format/ids.ts';
 import { isLineage, isSuffix, newSuffix } from '../../format/ids.ts';
+import { DAMAGE_MARK_SUFFIX } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { compareBigints } from '../../util/values.ts';
 
@@ -33,7 +34,6 @@ export interface RevisionRange {
 }
 
 const DIGITS = 19;
-const DAMAGE_MARK_SUFFIX = '.damaged';
 
 /** A verification stores this object next to a damaged segment, so that every listing shows the damage. */
 export function damageMarkKey({ key }: Pick<Segment, 'key'>): string {
