@@ -12,7 +12,9 @@ export function sourcesOf(backup: Backup): string[] {
 }
 
 /** Whether the store has host files for a copy in another store, which `backup.filesStores` does not send them to. */
-export function hasFilesForOthers({ manifest: { files } }: Backup, store: string, others: readonly string[]): boolean {
+export function hasFilesForOthers({ manifest: { files, stores } }: Backup, store: string, others: readonly string[]): boolean {
   const holders = files?.stores;
-  return holders !== undefined && holders.includes(store) && others.some((other) => !holders.includes(other));
+  if (holders?.includes(store) !== true) return false;
+  const getsOnlyFiles = !stores.includes(store);
+  return getsOnlyFiles || others.some((other) => !holders.includes(other));
 }

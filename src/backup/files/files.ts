@@ -4,7 +4,7 @@ import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
-import { withStores } from '../../store/stores.ts';
+import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
@@ -100,8 +100,9 @@ export class BackupFiles {
       for (const { path, reason } of skipped.slice(0, MAX_LOGGED_FILES)) logger.debug({ path, reason }, 'file skipped');
     }
     if (this.#object === undefined) return undefined;
-    const { stores, filesStores } = this.#cluster.backup;
-    const hasSeparateStores = filesStores.length !== stores.length || !filesStores.every((name) => stores.includes(name));
+    const { stores, filesStores, baseStores } = this.#cluster.backup;
+    const areSameStores = filesStores.length === stores.length && filesStores.every((name) => stores.includes(name));
+    const hasSeparateStores = !areSameStores || baseStores !== undefined;
     return { ...this.#object.files, ...(hasSeparateStores ? { stores: filesStores } : {}) };
   }
 
@@ -131,8 +132,8 @@ export class BackupFiles {
   }
 
   async #storeSeparately(): Promise<void> {
-    const { stores, filesStores } = this.#cluster.backup;
-    const filesOnlyStores = filesStores.filter((name) => !stores.includes(name));
+    const targets = targetStoresOf(this.#cluster);
+    const filesOnlyStores = this.#cluster.backup.filesStores.filter((name) => !targets.includes(name));
     if (this.#object === undefined || filesOnlyStores.length === 0) return;
     const { config, logger, signal } = this.#context;
     try {

@@ -33,8 +33,10 @@ export function buildCluster(
   // `config print` shows the addresses with their scheme.
   section.entries.set('endpoints', { ...section.entry('endpoints'), value: endpoints });
   const isBackedUp = get('backup.enabled') !== false;
-  const targets = storesOf('backup.stores', isBackedUp ? context.stores : [], section);
-  for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, targets, section);
+  // The file may name stores that `--from` or `--to` leaves out.
+  const known = [...new Set([...context.stores, ...Object.keys(all)])];
+  const targets = storesOf('backup.stores', isBackedUp ? context.stores : [], known, section);
+  for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, targets, known, section);
   const baseStores = baseStoresOf(targets, section);
   const stores: readonly string[] = [...targets, ...baseStores];
   for (const path of ['backup.timeZone', 'retention.timeZone']) warnAboutTimeZone(path, section);
@@ -95,8 +97,7 @@ function baseStoresOf(targets: readonly string[], section: Section): readonly st
   return section.get<readonly string[]>('changes.stores').filter((store) => !targets.includes(store));
 }
 
-function storesOf(path: string, fallback: readonly string[], section: Section): readonly string[] {
-  const { stores: known } = section.context;
+function storesOf(path: string, fallback: readonly string[], known: readonly string[], section: Section): readonly string[] {
   section.setDefault(path, fallback);
   const stores = section.get<readonly string[]>(path);
   if (stores === fallback) return stores;

@@ -117,6 +117,18 @@ test('a store that is only in changes.stores gets the base backup and no other, 
   expect((await warden('status', '--json')).stdout).not.toMatch(/"(?:base-backup|copies)-missing"/);
   expect((await readFrom('nas')).stdout).toContain('later');
 
+  expect(await warden('verify', '--from', 'nas')).toMatchObject({ code: 0 });
+
   renameSync(join(directory, 'nas'), join(directory, 'unmounted'));
   expect((await warden('backup', '--json')).json()).toMatchObject({ outcome: 'complete' });
+});
+
+test('a store that gets only base backups still gets the host files of every backup, if it is in backup.filesStores', async () => {
+  const { directory, warden, find } = await recordedHost({ stores: ['disk'], files: [import.meta.filename], filesStores: ['nas'] });
+  expect(await warden('backup')).toMatchObject({ code: 0 });
+  expect(await warden('copy', '--missing')).toMatchObject({ code: 0 });
+  expect(find('nas/main/*.files.*')).toHaveLength(2);
+  expect(await warden('verify', '--all')).toMatchObject({ code: 0 });
+  const from = ['--from', join(directory, 'nas'), '--identity-file', identityFile];
+  expect(await runInProcess(['export', 'latest', '--files', join(directory, 'files'), ...from])).toMatchObject({ code: 0 });
 });
