@@ -4,7 +4,7 @@ import { isPublished, type RemovalRequest } from '../../catalog/removal/removal-
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, readClusterChanges, unlistedChanges, withChangesStores } from '../../changes/cluster-changes.ts';
+import { type ClusterChanges, readClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { obsoleteDamagedSegments, obsoleteSegments } from '../../changes/retention.ts';
 import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
 import type { RetentionConfig } from '../../config/types.ts';
@@ -132,7 +132,8 @@ async function pruneChanges(
   const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
   if (obsolete.length === 0) return [];
   progress({ step: 'prune', message: 'removing old change log segments' });
-  const lines = await withChangesStores(stores, catalog.cluster, context, (all) => removeSegments(obsolete, all, { signal, dryRun }));
+  // A store that `--from` leaves out may have an older base backup, which needs these segments.
+  const lines = await removeSegments(obsolete, stores, { signal, dryRun });
   for (const line of lines) {
     if (line.outcome === 'failed') logger.error({ ...line, error: line.detail }, 'failed to remove old change log segments');
     else if (!dryRun) logger.info({ ...line }, 'old change log segments removed');
