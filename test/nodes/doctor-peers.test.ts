@@ -36,7 +36,7 @@ async function isHealthy(): Promise<boolean> {
 }
 
 const members = (): Members => ({ hosts: [m1, m2, m3], isHealthy, settleMs: 20_000 });
-const doctor = async (host: SystemdHost): Promise<string> => (await warden(host, ['doctor'], { transcript: 'doctor-peers' })).output;
+const doctor = async (host: SystemdHost): Promise<string> => (await warden(host, ['doctor'])).output;
 const moveTo = (address: string): string => `systemctl stop etcd; ip -4 address flush dev eth0; ip address add ${address}/24 dev eth0`;
 
 test('recover does not replace a member that a firewall cuts off, and the other hosts name the port too', async () => {
@@ -64,7 +64,9 @@ test('after the address of one host has changed, the advice ends with the new pe
   expect(await m2.sh(`${ETCDCTL} member list`)).toContain(`https://${secondAddress(m1)}:2380`);
 });
 
-test('after all addresses have changed, doctor says so, and its recovery keeps the data', async () => {
+test('after all addresses have changed, doctor says so, and its recovery keeps the last write', async () => {
+  await m1.sh('systemctl stop etcd');
+  await until(() => m2.succeeds(`${ETCDCTL} put /last write`), 'the others have no leader');
   await onAll((host) => host.sh(moveTo(thirdAddress(host))));
   const stopped = await doctor(m1);
   expect.soft(stopped).toContain('recover the cluster at the new addresses');
@@ -74,13 +76,14 @@ test('after all addresses have changed, doctor says so, and its recovery keeps t
   expect.soft(running).toMatch(/still has the old addresses .* m2 \S+ has moved to .*--lost m2,m3/);
   expect.soft(stopped + running).not.toContain('power on');
 
-  const survivors: string[] = [];
-  for (const host of [m2, m3]) {
-    const waited = await recover(host, ['--join', thirdAddress(m1), '--timeout', '1s'], { code: 1 });
-    survivors.push('--survivor', /--survivor '?([^\s']+)/.exec(waited)?.[1] ?? waited);
-  }
+  const waited = await Promise.all([m2, m3].map((host) => recover(host, ['--join', thirdAddress(m1), '--timeout', '1s'], { code: 1 })));
+  const survivors = waited.flatMap((output) => ['--survivor', /--survivor (\S+)/.exec(output)?.[1] ?? output]);
+  const refusal = await recover(m1, ['--lost', 'm2,m3', ...survivors], { code: 14 });
+  expect(refusal).toContain('has newer data');
+  const [newest, other] = refusal.includes('on m2') ? [m2, m3] : [m3, m2];
   // Without a store, the recovery ends with a warning.
-  await recover(m1, ['--lost', 'm2,m3', ...survivors], { code: 3, transcript: 'doctor-peers' });
-  for (const host of [m2, m3]) await recover(host, ['--join', thirdAddress(m1)]);
+  await recover(newest, ['--lost', `m1,${other.name}`], { code: 3 });
+  await Promise.all([m1, other].map((host) => recover(host, ['--join', thirdAddress(newest)])));
   expect(await isHealthy()).toBe(true);
+  expect(await m1.sh(`${ETCDCTL} get /last`)).toContain('write');
 });
