@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { program } from '../../tools/programs.ts';
@@ -84,7 +85,7 @@ beforeAll(() => {
     ETCDCTL: program('etcdctl', '3.6'),
     NODE: process.execPath,
     WARDEN,
-    CHILD: join(import.meta.dirname, 'image-service-child.ts'),
+    CHILD: fileURLToPath(new URL('./image-service-child.ts', import.meta.url)),
     NODE_COMPILE_CACHE: COMPILE_CACHE,
   };
   const namespaces = ['-rmnpf', '--kill-child', '--mount-proc'];

@@ -26,6 +26,6 @@ const manifest = JSON.stringify({ spec: { containers: [{ image }] } });
 const checked = await checkKubelet([manifest], { signal, progress: () => undefined }).catch(String);
 const copy = `/run/etcd-${process.pid}`;
 const copied = await copyFromImage({ image, paths: ['/usr/local/bin/etcd'] }, copy, signal).then(() => readFileSync(copy).length, String);
-console.log(JSON.stringify({ checked, copied }));
+process.stdout.write(JSON.stringify({ checked, copied }));
 server.forceShutdown();
 runtime.close();
