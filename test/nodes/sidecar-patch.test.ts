@@ -17,6 +17,8 @@ const BITNAMI_VALUES = [
   'replicaCount=3,image.tag=3.6.4,livenessProbe.enabled=false,readinessProbe.enabled=false,preUpgradeJob.enabled=false',
   `auth.rbac.rootPassword=${PASSWORD},auth.client.secureTransport=true,auth.client.enableAuthentication=true`,
   'auth.client.existingSecret=etcd-tls,auth.client.certFilename=tls.crt,auth.client.certKeyFilename=tls.key',
+  // The test nodes report no ephemeral storage, which the chart's presets request.
+  'resourcesPreset=none',
 ].join(',');
 
 const kubectl = 'kubectl -n shop';

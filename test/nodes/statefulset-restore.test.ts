@@ -33,7 +33,7 @@ const FIXTURE = join(import.meta.dirname, '../fixtures/etcd-by-variables.yaml');
 const BITNAMI = process.env['ETCD_WARDEN_BITNAMI_CHART'];
 /** This image has only etcd, so the real chart runs without the probes and hooks that call Bitnami's scripts. */
 const BITNAMI_VALUES =
-  'replicaCount=3,auth.rbac.create=false,image.tag=3.6.4,livenessProbe.enabled=false,readinessProbe.enabled=false,removeMemberOnContainerTermination=false';
+  'replicaCount=3,resourcesPreset=none,auth.rbac.create=false,image.tag=3.6.4,livenessProbe.enabled=false,readinessProbe.enabled=false,removeMemberOnContainerTermination=false';
 
 const INSTALLATIONS: Readonly<Record<string, Installation>> = {
   'from our chart': {
