@@ -19,6 +19,8 @@ beforeAll(async () => {
   site = await startSite();
   victim = await startVictim(site, ['m1', 'm2', 'm3'], '3.5');
   [a, b, c] = victim.hosts;
+  // After their next start, the members take no user from a certificate.
+  for (const host of [a, b, c]) await host.sh(`sed -i /^ETCD_CLIENT_CERT_AUTH/d ${SETTINGS}`);
   await site.network.copyIn(program('etcd', '3.6'), `${SHARED}/etcd-3.6/etcd`);
   await victim.etcd.etcdctl(a, 'put', 'large', 'x'.repeat(100_000));
 });
