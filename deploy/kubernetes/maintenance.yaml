@@ -89,8 +89,7 @@ spec:
               image: etcd-warden:1.1.0
               imagePullPolicy: IfNotPresent
               args:
-                - run
-                - --once
+                - maintain
                 - --cluster=main
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log

@@ -78,6 +78,14 @@ describe('maintenance in cronjob mode', () => {
     expect(unused).toEqual([]);
   });
 
+  test('without backups, keeps the command and its exit codes, unless notifications are configured', async () => {
+    const backupsOff = { [`${MAIN}.backup.enabled`]: false };
+    expect(jobsOf((await install(backupsOff)).manifests)).toEqual(['etcd-warden, */10 * * * *, maintain']);
+    expect(await readNotes(backupsOff)).toContain('config.notify.repeat=1d');
+    const notifying = await install({ ...backupsOff, 'config.notify.repeat': '1d' });
+    expect(jobsOf(notifying.manifests)).toEqual(['etcd-warden, */10 * * * *, run --once']);
+  });
+
   test('does not take the name of the CronJob of another cluster', async () => {
     const { manifests } = await install({ [`${MAIN}.maintenance.schedule`]: '5 * * * *', [`${MAIN}-maintenance.endpoints`]: 'a:1' });
     expect(new Set(jobsOf(manifests).map((job) => job.split(',')[0])).size).toBe(3);

@@ -47,8 +47,9 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
   {{- fail (printf "config.clusters.%s.%s.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $work $schedule) -}}
   {{- end -}}
 
-  {{- $args := list "run" "--once" -}}
-  {{- if not $runsOnce }}{{ $args = $isBackup | ternary (list "backup" "--prune") (list "maintain") }}{{ end -}}
+  {{- /* Without backups, `run --once` adds only notifications. Other Jobs keep `maintain`, with its exit codes. */ -}}
+  {{- $args := $isBackup | ternary (list "backup" "--prune") (list "maintain") -}}
+  {{- if and $runsOnce (or $isBackup $.Values.config.notify) }}{{ $args = list "run" "--once" }}{{ end -}}
   {{- $suffix := gt (len $clusters) 1 | ternary $cluster "" -}}
   {{- $shared := dict "cluster" $cluster "timeZone" (($options.backup).timeZone | default "UTC") -}}
   {{- $name := include "etcd-warden.jobName" (list $release $suffix) -}}
