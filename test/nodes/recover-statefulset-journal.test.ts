@@ -11,7 +11,8 @@ import { useCluster } from '../support/nodes/shared.ts';
 /** Release 1.1.0. */
 const EARLIER = '509779f9';
 const RIVAL = '1234567890abcdef';
-const BUCKET = `${S3.root}/${S3.bucket}`;
+/** With the prefix of the chart's example. */
+const STORE = `${S3.root}/${S3.bucket}/main`;
 const WITH_IMAGE = ['--image', IMAGE];
 const SAVED = { transcript: 'statefulset-journal' };
 
@@ -44,11 +45,11 @@ test('a recovery of the earlier release is resumed beside its sidecar, but only 
     time: new Date().toISOString(),
     clientUrl: 'http://elsewhere:2379',
   };
-  await cluster.network.write(`${BUCKET}/${claimKey('main', RIVAL, 1)}`, encodeClaim(claim).toString());
+  await cluster.network.write(`${STORE}/${claimKey('main', RIVAL, 1)}`, encodeClaim(claim).toString());
 
   expect(await pods.recover([...WITH_IMAGE, '--latest'], { code: 14, ...SAVED })).toContain(`add --lost ${RIVAL}`);
   expect(await pods.recover(['--latest', '--lost', RIVAL], SAVED)).toMatch(/Continue the recovery .* lost .*RECOVERED/);
-  expect(await cluster.network.succeeds(['test', '-e', `${BUCKET}/${claimKey('main', successor, 1)}`])).toBe(true);
+  expect(await cluster.network.succeeds(['test', '-e', `${STORE}/${claimKey('main', successor, 1)}`])).toBe(true);
   expect(await pods.keys('first')).toEqual(['first']);
 });
 

@@ -23,5 +23,6 @@ test('--undo names the keys that it gives up, and keeps the members without old 
   await pods.etcdctl('put later 1');
   const output = await pods.recover(['--undo'], { transcript: 'statefulset-short' });
   expect(output).toMatch(/ lost clients have written 1 key.*: later .*data-etcd-0 has no old data.*withdrew the succession.*UNDONE/);
-  expect(await pods.inVolume('etcd-2', 'ls')).toMatch(/^data\.rolled-back-/m);
+  const kept = /data-etcd-0 has no old data.*? the new data is in \/var\/lib\/etcd\/([^;]+);/.exec(output)?.[1];
+  expect(await pods.inVolume('etcd-0', `ls ${kept}/snap`)).toContain('db');
 });

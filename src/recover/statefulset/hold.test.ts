@@ -9,7 +9,7 @@ import { holdVolume, isHeld, releaseVolume } from './hold.ts';
 const HOLDS = {
   async 'this release'(paths: DataPaths) {
     writeFileSync(join(paths.dataDir, 'member_id'), 'old');
-    await holdVolume(paths, new Date());
+    expect(readdirSync(await holdVolume(paths, new Date()))).toEqual(['member_id']);
   },
   'release 1.1': async ({ dataDir }: DataPaths) => symlinkSync('held-by-etcd-warden-recover/member', join(dataDir, 'member')),
 };

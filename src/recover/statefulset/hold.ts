@@ -23,21 +23,29 @@ function isHeldByEarlierRelease({ dataDir }: DataPaths): Promise<boolean> {
   return isHoldLink(join(dataDir, 'member'));
 }
 
-/** Moves the data aside. An etcd that has it open keeps running, but no other can start. */
-export async function holdVolume(paths: DataPaths, now: Date): Promise<void> {
+/**
+ * Moves the data aside. An etcd that has it open keeps running, but no other can start.
+ * @returns where the other files of the data directory are now
+ */
+export async function holdVolume(paths: DataPaths, now: Date): Promise<string> {
   const { dataDir } = paths;
   const member = join(dataDir, 'member');
+  let movedTo: string | undefined;
   // An etcd that starts between these calls creates the directory again.
   while (!(await isHeld(paths))) {
     const hasFiles = (await readdir(dataDir).catch(() => [])).length > 0;
     // Bitnami's scripts keep the old member ID in the data directory, and delete all of it if that member was removed.
     const old = hasFiles && (await canRename(dataDir)) ? dataDir : member;
-    if (await exists(old)) await new Renames('the old data was being moved away').setAside(old, `${old}.replaced-${stampOf(now)}`);
+    if (await exists(old)) {
+      const aside = await new Renames('the old data was being moved away').setAside(old, `${old}.replaced-${stampOf(now)}`);
+      if (old === dataDir) movedTo ??= aside;
+    }
     await placeLink(paths).catch((error: unknown) => {
       if (!['EEXIST', 'ENOTEMPTY'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     });
   }
   for (const directory of [dataDir, dirname(dataDir)]) await syncDirectory(directory);
+  return movedTo ?? dataDir;
 }
 
 async function placeLink(paths: DataPaths): Promise<void> {

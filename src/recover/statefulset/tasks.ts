@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
@@ -14,6 +15,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists } from '../../local-data/files.ts';
 import { databaseOf } from '../../local-data/hold-link.ts';
+import { isWithin } from '../../local-data/mounts.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
@@ -211,9 +213,11 @@ export const TASKS = {
     // A volume that was replaced since has only new data, or none.
     const isNew = move.successor !== undefined && (await readIdentity(member))?.clusterId === move.successor;
     const isHeld = move.before.isEmpty || isNew || !(await hasData(member.dataDir));
-    if (isHeld) await holdVolume(member, now());
+    const { dataDir } = member;
+    const directory = isHeld ? await holdVolume(member, now()) : dataDir;
     await setRemovalLogAside(member);
-    return { kept, isHeld };
+    const afterHold = (path: string): string => (isWithin(path, dataDir) ? join(directory, relative(dataDir, path)) : path);
+    return { kept: kept.map(afterHold), isHeld };
   },
 } as const;
 

@@ -18,7 +18,7 @@ export function lossOf({ kept, others, omissions }: Histories): LossAccount {
 
 function historyOf({ name, claim, volume }: PodFacts, evidence: Evidence): OtherHistory {
   if (volume.kind === 'unknown') return { ...unreadable('disk', claim, volume.reason), remainsIn: 'its PersistentVolume' };
-  if (volume.kind !== 'data') return unreadable('member', name, 'its data is gone');
+  if (volume.kind !== 'data') return { ...unreadable('member', name, 'its data is gone'), remainsIn: 'no known place' };
   const { revision, waiting, unfit, doubts } = volume.disk;
   const flaw = unfit === true ? `it is unusable: ${doubts.at(-1)}` : undefined;
   if (flaw !== undefined && revision === undefined) return unreadable('disk', claim, flaw);
