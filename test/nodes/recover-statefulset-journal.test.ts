@@ -67,6 +67,8 @@ test('--undo is refused after a restore by the printed plan, whose writes stay',
 });
 
 test('a repair retires the journal', async () => {
+  // The finished pods of the plan's Jobs would keep the PVC from being deleted.
+  await cluster.paste(`${pods.kubectl} delete jobs -l etcd-warden/restore --cascade=foreground`);
   await pods.loseClaims('etcd-1');
   expect(await pods.recover(WITH_IMAGE, SAVED)).toMatch(/ lost .*REPAIRED/);
   expect(await pods.recover([...WITH_IMAGE, '--undo'], { code: 14 })).toContain('no recovery of the StatefulSet etcd is recorded');
