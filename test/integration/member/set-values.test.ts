@@ -78,7 +78,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     const changes = Object.entries(values).map(([flag, value]) => ({ flag, value }));
     const { args, env = {} } = await form(settings, changes);
     const etcd = startProcess(program('etcd', minor), args, { env });
-    onTestFinished(() => void etcd.kill('SIGKILL'));
+    onTestFinished(() => etcd.kill('SIGKILL'));
     const findStart = (): string | undefined => /^.*"starting an etcd server".*\n/m.exec(read('log'))?.[0];
     await until(() => findStart() !== undefined || etcd.result() !== undefined, 'etcd did not start');
     etcd.kill('SIGKILL');
