@@ -38,11 +38,11 @@ test.each(['README.md', 'README.zh-CN.md'])('%s links to every page of the manua
 
 test('both READMEs have the same commands and figures', () => {
   const [english, chinese] = ['README.md', 'README.zh-CN.md'].map((path) =>
-    read(path).match(/^ {4}\S[^#\n]*[^#\s]|\d[\d.]* (?:s|[MG]iB)\b/gm),
+    read(path).match(/^ {4}[^#\s][^#\n]*[^#\s]|\d[\d.]* (?:s|[MG]iB)\b/gm),
   );
   expect(chinese?.toSorted()).toEqual(english?.toSorted());
 });
 
-test('the terminal picture shows the transcript of docs/recovery.md', () => {
-  expectGenerated('docs/images/recover.svg', terminalSvg(transcriptOf(read('docs/recovery.md'), 'Quorum is lost')));
+test('the terminal picture shows the transcript of docs/demo.md', () => {
+  expectGenerated('docs/images/daemon.svg', terminalSvg(transcriptOf(read('docs/demo.md'), 'The daemon at work')));
 });

@@ -10,8 +10,8 @@ import { terminalSvg, transcriptOf } from './terminal.ts';
 
 const DOCS = join(import.meta.dirname, '../../docs');
 
-const transcript = transcriptOf(readFileSync(join(DOCS, 'recovery.md'), 'utf8'), 'Quorum is lost');
-writeFileSync(join(DOCS, 'images/recover.svg'), terminalSvg(transcript));
+const transcript = transcriptOf(readFileSync(join(DOCS, 'demo.md'), 'utf8'), 'The daemon at work');
+writeFileSync(join(DOCS, 'images/daemon.svg'), terminalSvg(transcript));
 
 const source = {
   ready: () => ({ ready: true, reasons: [], clusters: {} }),

@@ -1,12 +1,11 @@
 /** Draws a transcript of the manual as a terminal window. */
-const COLUMNS = 120;
+const COLUMNS = 124;
 const CELL = { width: 7.8, height: 18 };
 const MARGIN = 16;
 const TITLE_BAR = 30;
 const COLORS: readonly (readonly [RegExp, string])[] = [
   [/^\S*[#$] /, '#ffffff'],
-  [/\[y\/N\]/, '#f2cc60'],
-  [/^RECOVERED/, '#7ee2a8'],
+  [/^\{"ready":true/, '#7ee2a8'],
   [/^\s*\.\.\.$/, '#8b949e'],
 ];
 
@@ -18,12 +17,10 @@ export function transcriptOf(page: string, heading: string): string[] {
   return block.split('\n');
 }
 
-/** Breaks a line between words, and indents the rest below its label, as the commands do at a terminal. */
+/** Breaks a line at the last column, as a terminal does. */
 function wrap(line: string): string[] {
-  const end = line.lastIndexOf(' ', COLUMNS);
-  const indent = /^\w* {2,}/.exec(line)?.[0].length ?? 0;
-  if (line.length <= COLUMNS || end <= indent) return [line];
-  return [line.slice(0, end), ...wrap(' '.repeat(indent) + line.slice(end + 1))];
+  if (line.length <= COLUMNS) return [line];
+  return [line.slice(0, COLUMNS), ...wrap(line.slice(COLUMNS))];
 }
 
 export function terminalSvg(lines: readonly string[]): string {
