@@ -1,5 +1,5 @@
 /** Draws a transcript of the manual as a terminal window. */
-const COLUMNS = 124;
+const COLUMNS = 128;
 const CELL = { width: 7.8, height: 18 };
 const MARGIN = 16;
 const TITLE_BAR = 30;
