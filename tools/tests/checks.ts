@@ -35,6 +35,7 @@ export const CORE_FILES = [
   'daemon/daemon',
   'daemon/damage-soak',
   'daemon/drill',
+  'daemon/once',
   'doctor/backups',
   'http/daemon',
   'http/healthcheck',

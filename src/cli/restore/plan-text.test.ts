@@ -33,6 +33,10 @@ describe('the plan text', () => {
 
       warning: the backup is older than the requested time, and is missing all later changes
       warning: the client URLs are guessed from the peer ports: change them if needed
+      warning: keys with a lease return, and their TTLs restart, so a former holder can regain a lock:
+      with Patroni, a former primary promotes itself without a check of its lag. To leave such keys out,
+      add --without PREFIX, for Patroni \`--without /service/SCOPE/leader\`. \`etcd-warden keys\` shows which
+      keys of a backup have a lease
 
       1. stop everything that writes to this cluster, wherever its clients run
          new writes would be lost in the restore, and clients would act on a partially restored cluster

@@ -110,7 +110,7 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
       notes:
         withLog === undefined
           ? []
-          : [`its raft log adds the later writes. If that is refused, \`etcd-warden recover ${backup}\` uses the backup alone`],
+          : [`its raft log adds the later writes. If that is refused, \`${warden('recover', backup)}\` uses the backup alone`],
       answer: 'what is lost, then a question',
       decision: true,
     },

@@ -1,5 +1,6 @@
 /** The steps that make members reach each other again. Both the members check and the diagnosis of a host use them. Pure. */
 import type { Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
 
 export const PEER_CODES: ReadonlySet<string> = new Set(['peer-port-unreachable', 'peer-url-stale']);
 
@@ -31,7 +32,7 @@ export function laterUpdateStep(id: string): Step {
     title: 'if the address has changed: also change the peer URL in the member list, which the settings do not affect',
     commands: [],
     notes: [
-      `the command is \`etcdctl member update ${id} --peer-urls=NEW_URL\`. After the start, \`etcd-warden doctor\` prints it in full`,
+      `the command is \`${command('etcdctl', 'member', 'update', id, '--peer-urls=NEW_URL')}\`. After the start, \`etcd-warden doctor\` prints it in full`,
       'with TLS, the certificates must name the new address too',
     ],
     decision: true,
