@@ -324,7 +324,7 @@ describe('with one cluster', () => {
     expect(await warden('export', 'latest', out, '--from', store)).toMatchObject({ code: 12 });
     expect((await warden('export', 'latest', out, '--from', store, '--identity-file', identityFile)).code).toBe(0);
     expect(readFileSync(out).equals(readFileSync(saved))).toBe(true);
-    // An encrypted file can be imported directly.
+    // An encrypted file can be imported directly, and stays encrypted.
     const encrypted = join(
       store,
       'default',
@@ -332,6 +332,6 @@ describe('with one cluster', () => {
     );
     const other = join(directory, 'other');
     expect((await warden('import', encrypted, '--to', other, '--identity-file', identityFile)).code).toBe(0);
-    expect(manifests('default', other)[0]).toMatchObject({ stored: { encryption: 'none' }, keyCount: 80 });
+    expect(manifests('default', other)[0]).toMatchObject({ stored: { encryption: 'age' }, keyCount: 80 });
   });
 });
