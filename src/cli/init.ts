@@ -5,6 +5,7 @@ import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
+import type { LossAccount } from '../loss/types.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
@@ -19,9 +20,10 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
     throw new WardenError('refused', 'init writes to /etc, which needs root', { hint: 'run it with `sudo --preserve-env`' });
   const ask = options.yes === true || json ? undefined : terminalQuestion(context.signal);
   const plan = await planInit({ flags: options, env: process.env, ask }, context);
+  const loss = options.acceptCluster === true ? await showLoss(invocation, plan) : undefined;
   if (dryRun)
     return {
-      json: { ...planJson(plan), dryRun },
+      json: { ...planJson(plan), dryRun, loss },
       text: [
         etcdText(plan),
         changesText(plan, 'would'),
@@ -36,7 +38,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   const { backup, warnings } = await applyInit(plan, options.acceptCluster === true, context);
   return {
     exitCode: exitCodeOf(backup, undefined),
-    json: { ...planJson(plan), dryRun, backup, warnings: [...plan.warnings, ...warnings] },
+    json: { ...planJson(plan), dryRun, loss, backup, warnings: [...plan.warnings, ...warnings] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
       backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
@@ -134,4 +136,11 @@ function planJson(plan: InitPlan): Record<string, unknown> {
     warnings,
     start,
   };
+}
+
+/** Reads the stores and the cluster of the configuration that `init` will write. */
+async function showLoss(invocation: Invocation, { config, draft }: InitPlan): Promise<LossAccount | undefined> {
+  const { showLossOfFlag } = await import('./accept-generation.ts');
+  const context = { ...invocation.context, config };
+  return showLossOfFlag({ ...invocation, context }, config.clusters[draft.cluster]!);
 }

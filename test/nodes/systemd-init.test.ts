@@ -92,3 +92,15 @@ test('with only a recipient, drills are off, so that the daemon stays ready with
   expect(warnings).toContainEqual(expect.stringContaining('restore drills are off'));
   expect(await host.read('/etc/etcd-warden/config.yaml')).toContain('schedule: off');
 });
+
+test('init --accept-cluster names the backup whose writes the rebuilt cluster lacks', async () => {
+  const host = await addHost('rebuilt');
+  await startEtcd([host]);
+  await host.sh('for number in $(seq 20); do etcdctl put key-$number value; done');
+  const { backup } = JSON.parse(await host.sh('etcd-warden init --yes --json --to /srv/backups'));
+  await host.sh('systemctl stop etcd; rm -r /var/lib/etcd/default /etc/etcd-warden/config.yaml; systemctl start etcd');
+  const { stderr } = await host.attempt('etcd-warden init --dry-run --accept-cluster --to /srv/backups');
+  expect(stderr).toMatch(new RegExp(`^lost [^]*${backup.id}`, 'm'));
+  const { loss } = JSON.parse(await host.sh('etcd-warden init --yes --json --accept-cluster --to /srv/backups'));
+  expect(loss.verdict).toBe('lost');
+});
