@@ -46,9 +46,16 @@ export const CORE_FILES = [
 ].map((name) => `test/integration/${name}.test.ts`);
 
 /** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
-export const SHORT_NODES_FILES = ['network', 'control-plane', 'cronjob', 'statefulset-restore', 'recover-kubeasz'].map(
-  (name) => `test/nodes/${name}.test.ts`,
-);
+export const SHORT_NODES_FILES = [
+  'network',
+  'control-plane',
+  'cronjob',
+  'statefulset-restore',
+  'recover-statefulset-short',
+  'recover-kubeasz',
+  'systemd-once',
+  'systemd-init',
+].map((name) => `test/nodes/${name}.test.ts`);
 
 /** The summary of a suite names what it has left out. */
 export const LEFT_OUT: Record<Suite, string[]> = {
