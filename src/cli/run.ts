@@ -140,6 +140,7 @@ async function runCommand(
       flags: skipsConfig ? {} : withoutOwnFlags(definition, options),
       env: skipsConfig ? {} : env,
       copy: definition.name === 'copy',
+      followsSchedule: isDaemon && options['once'] !== true,
       maintenanceFlags: definition.maintenanceFlags === true,
       ...(definition.uses === undefined ? {} : { uses: definition.uses }),
     };

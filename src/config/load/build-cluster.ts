@@ -115,12 +115,12 @@ function storesOf(path: string, fallback: readonly string[], known: readonly str
  * @returns whether the user has set it, or a schedule from which it is derived
  */
 function checkAge(section: Section): boolean {
-  const { fileless, now } = section.context;
+  const { fileless, followsSchedule, now } = section.context;
   const cron = section.get<string | undefined>('backup.schedule') ?? 'off';
   const gaps = cron === 'off' ? undefined : runGaps(cron, now);
   const isGiven = (path: string): boolean => section.entry(path).origin.kind !== 'default';
-  // Without a configuration file, no daemon follows the default schedule.
-  const isScheduled = gaps !== undefined && (!fileless || isGiven('backup.schedule'));
+  // Without a configuration file, only the daemon itself knows that the default schedule applies.
+  const isScheduled = gaps !== undefined && (!fileless || followsSchedule || isGiven('backup.schedule'));
   // One missed backup should not fail /readyz, hence twice the interval.
   section.setDefault('backup.maxAge', isScheduled ? 2 * gaps.longestMs + AGE_MARGIN_MS : AGE_WITHOUT_SCHEDULE_MS);
   const [jitterMs, maxAgeMs] = [section.get<number>('backup.jitter'), section.get<number>('backup.maxAge')];

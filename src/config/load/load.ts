@@ -33,6 +33,8 @@ export interface LoadInput {
   readonly copy?: boolean;
   /** Accept the flags of {@link MAINTENANCE_FLAGS} with a configuration file. */
   readonly maintenanceFlags?: boolean;
+  /** Set for the daemon, which follows the default schedule also without a configuration file. */
+  readonly followsSchedule?: boolean;
   /** Default: all. */
   readonly uses?: readonly Use[];
   /** The etcd of this host, which replaces the default endpoint. Only for a configuration without `hasConnection`. */
@@ -75,6 +77,7 @@ interface LoadContext {
   readonly files: FileAccess;
   readonly now: Date;
   readonly uses: readonly Use[];
+  readonly followsSchedule: boolean;
   readonly problems: ConfigProblem[];
   readonly warnings: string[];
   readonly entries: Entry[];
@@ -91,6 +94,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
     files: input.files ?? realFiles,
     now: input.now ?? new Date(),
     uses: input.uses ?? ['etcd', 'stores', 'daemon'],
+    followsSchedule: input.followsSchedule === true,
     problems: [],
     warnings: [],
     entries: [],
@@ -285,7 +289,7 @@ function openSection(
     prefix = name === undefined ? '' : `${scope === 'cluster' ? 'clusters' : 'stores'}.${name}.`,
   }: { readonly use: Use; readonly fileless: boolean; readonly stores: readonly string[]; readonly prefix?: string },
 ): Section {
-  const { env, files, problems, warnings, now, uses } = loading;
+  const { env, files, problems, warnings, now, uses, followsSchedule } = loading;
   const context = (origin: Origin): FormatContext => ({
     now,
     directory: origin.kind === 'file' ? dirname(origin.path) : loading.cwd,
@@ -300,6 +304,7 @@ function openSection(
     name,
     check: uses.includes(use),
     uses,
+    followsSchedule,
     now,
     stores,
     forceTls: fileless && etcdctlForcesTls(env, loading.flags),

@@ -16,6 +16,7 @@ export interface BuildContext extends SecretContext {
   /** Whether addresses without a scheme always use https. */
   readonly forceTls: boolean;
   readonly fileless: boolean;
+  readonly followsSchedule: boolean;
   readonly uses: readonly Use[];
 }
 

@@ -43,7 +43,7 @@ export const definition = defineCommand({
     // Node would terminate the process, which would stop the backups of all clusters. Awaited promises have their own handlers.
     process.on('unhandledRejection', (reason) => logger.error({ error: asError(reason) }, 'unexpected error; the daemon keeps running'));
     const reload = async (): Promise<typeof loaded.config> => {
-      const { config, warnings } = loadConfig({ flags: options, env: process.env, local: loaded.local });
+      const { config, warnings } = loadConfig({ flags: options, env: process.env, local: loaded.local, followsSchedule: true });
       for (const warning of warnings) logger.warn({}, warning);
       return config;
     };
