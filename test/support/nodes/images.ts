@@ -72,7 +72,7 @@ export async function writeEtcdImage(network: Network, name: string, minor: Etcd
   await writeImage(network, name, withBinaries(`${directory}/*`), { Cmd: ['/usr/local/bin/etcd'] });
 }
 
-const SHELL_TOOLS = 'bash cat chmod cp grep gzip head ls rm sha256sum sleep timeout uname wc';
+const SHELL_TOOLS = 'bash cat chmod cp grep gzip head ls mkdir rm sha256sum sleep timeout uname wc';
 
 /**
  * Makes an image like those that are based on Debian: with a shell, some coreutils, and the libraries that Node needs.
