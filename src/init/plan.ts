@@ -10,7 +10,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
-import { drillBytesOf } from '../restore/drill/scratch-directory.ts';
+import { drillBytesOf } from '../restore-build/scratch/scratch-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
 import { formatBytes } from '../util/units.ts';

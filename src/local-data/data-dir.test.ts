@@ -15,8 +15,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { numberField } from '../restore/directory/encoding.ts';
-import { recordEncoder } from '../restore/directory/wal.ts';
+import { numberField } from '../restore-build/directory/encoding.ts';
+import { recordEncoder } from '../restore-build/directory/wal.ts';
 import { inspectDataDir, moveData } from './data-dir.ts';
 import { CRC, identityIn, METADATA } from './wal.ts';
 

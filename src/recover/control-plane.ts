@@ -17,8 +17,8 @@ import { readPodLaunches } from '../platform/instances/pods.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { readKubeletFacts } from '../platform/start/kubelet.ts';
 import { MANIFESTS } from '../platform/static-pods.ts';
-import { refused } from '../restore/errors.ts';
-import type { DatabaseSink } from '../restore/types.ts';
+import { refused } from '../restore-build/errors.ts';
+import type { DatabaseSink } from '../restore-build/types.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 import {

@@ -14,7 +14,7 @@ import { type Head, readHead } from '../mvcc/head.ts';
 import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { isRevision, isTombstone } from '../mvcc/revision.ts';
 import { isEligible } from '../restore/choose-backup.ts';
-import type { DataDirectory } from '../restore/from-data/inspect.ts';
+import type { DataDirectory } from '../member-data/inspect.ts';
 
 const SAMPLED_KEYS = 1_000n;
 const ZERO = Buffer.from([0]);

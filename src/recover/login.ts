@@ -4,8 +4,8 @@ import { readCertificateFile } from '../doctor/certificates/chain.ts';
 import { redactUser } from '../etcd/client/etcdctl.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { RootUser } from '../mvcc/auth.ts';
-import { refused } from '../restore/errors.ts';
-import type { SnapshotSummary } from '../restore/snapshot-summary.ts';
+import { refused } from '../restore-build/errors.ts';
+import type { SnapshotSummary } from '../restore-build/snapshot-summary.ts';
 import { command } from '../util/quote.ts';
 
 type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;

@@ -6,7 +6,7 @@ import { formatDuration } from '../util/units.ts';
 import { WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
-import { usageError } from './errors.ts';
+import { usageError } from '../restore-build/errors.ts';
 import { contestedIdsOf } from '../catalog/history/successions.ts';
 
 /** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */

@@ -5,7 +5,7 @@
  */
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { refused } from './errors.ts';
+import { refused } from '../restore-build/errors.ts';
 
 export interface EarlierRestoreOptions {
   /** The ID of the cluster that this restore creates, in hex. */

@@ -7,10 +7,10 @@ import type { StoredMember } from '../mvcc/members.ts';
 import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQuery, USUAL_DATA_DIR } from '../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
-import { refused } from './errors.ts';
-import type { PlanTarget } from './plan/types.ts';
-import { type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './targets.ts';
-import type { BuildTarget, NewCluster } from './types.ts';
+import { refused } from '../restore-build/errors.ts';
+import type { PlanTarget } from '../restore-plan/types.ts';
+import { type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from '../restore-build/targets.ts';
+import type { BuildTarget, NewCluster } from '../restore-build/types.ts';
 
 export interface LocationOptions {
   readonly members: Pick<MemberOptions, 'planOnly' | 'initialCluster' | 'advertised'>;

@@ -9,10 +9,10 @@ import { displayKey } from '../inspect/display/text.ts';
 import type { LossAccount } from '../loss/types.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
-import { buildMembers } from './build.ts';
+import { buildMembers } from '../restore-build/build.ts';
 import { withFallbackHint } from './fallback-hint.ts';
 import type { PreparedRestore } from './prepare.ts';
-import type { BuildResult, NewCluster } from './types.ts';
+import type { BuildResult, NewCluster } from '../restore-build/types.ts';
 
 export interface PerformedRestore {
   readonly built: BuildResult;

@@ -18,8 +18,8 @@ import {
 } from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { command } from '../util/quote.ts';
-import { refused } from './errors.ts';
-import type { NewCluster } from './types.ts';
+import { refused } from '../restore-build/errors.ts';
+import type { NewCluster } from '../restore-build/types.ts';
 
 export interface RunningOptions {
   readonly cluster: NewCluster;

@@ -5,7 +5,7 @@ import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } 
 import { contentsOf } from '../../src/kubernetes/field-records.ts';
 import { copyFromImage } from '../../src/platform/container-images.ts';
 import { checkKubelet } from '../../src/recover/kubeadm/preflight.ts';
-import { bytesField } from '../../src/restore/directory/encoding.ts';
+import { bytesField } from '../../src/restore-build/directory/encoding.ts';
 
 const METHOD = '/runtime.v1.ImageService/ImageStatus';
 const [runtimeSocket = '', ownSocket = '', storedName = ''] = process.argv.slice(2);

@@ -13,8 +13,11 @@ const LAYERS: readonly (readonly string[])[] = [
   ['daemon'],
   ['http', 'notify', 'init', 'recover'],
   ['doctor'],
-  ['backup', 'member'],
+  ['backup', 'member', 'drill'],
   ['restore', 'maintenance'],
+  ['restore-plan'],
+  ['member-data'],
+  ['restore-build'],
   ['verify', 'writers', 'succession'],
   ['inspect', 'platform', 'changes'],
   ['catalog', 'etcd', 'local-data'],
@@ -59,8 +62,8 @@ const PLAIN_FILES = new Set([
   'format/succession.ts',
   'restore/candidates/rank.ts',
   'restore/candidates/types.ts',
-  'restore/errors.ts',
-  'restore/plan/shell.ts',
+  'restore-build/errors.ts',
+  'restore-plan/shell.ts',
 ]);
 /** Matches the source and data files of this project. */
 const PROJECT_FILE = /\.(?:ts|json)$/;

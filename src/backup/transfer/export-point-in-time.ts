@@ -4,7 +4,7 @@ import type { JobContext } from '../../context.ts';
 import type { RecoveryPointInputs } from '../../restore/changes/database.ts';
 import type { RecoveryPoint } from '../../restore/changes/types.ts';
 import { sourceOfRecoveryPoint } from '../../restore/changes/point-in-time-source.ts';
-import type { RestoreSource } from '../../restore/types.ts';
+import type { RestoreSource } from '../../restore-build/types.ts';
 import type { ExportResult, ExportSink } from './export.ts';
 
 /** @throws WardenError the errors of {@link buildRecoveryPoint} and of the sink */

@@ -6,7 +6,7 @@ import { type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import type { CommandResult } from '../command.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { firstGiven } from '../options.ts';

@@ -8,7 +8,7 @@ import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts
 import { chooseData } from '../../restore/candidates/choose.ts';
 import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
 import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
-import { STAGING_DIR } from '../../restore/plan/commands.ts';
+import { STAGING_DIR } from '../../restore-build/paths.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';

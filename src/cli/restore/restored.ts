@@ -2,12 +2,12 @@
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { reconstructionText } from '../../restore/from-data/reconstruction.ts';
+import { reconstructionText } from '../../member-data/reconstruction.ts';
 import type { PerformedRestore } from '../../restore/perform.ts';
-import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
-import type { RestorePlan } from '../../restore/plan/types.ts';
+import { GUESSED_CLIENT_URLS_WARNING } from '../../restore-plan/notes.ts';
+import type { RestorePlan } from '../../restore-plan/types.ts';
 import type { PreparedRestore } from '../../restore/prepare.ts';
-import type { BuiltDatabase } from '../../restore/types.ts';
+import type { BuiltDatabase } from '../../restore-build/types.ts';
 import type { Store } from '../../store/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import { pick } from '../output/json.ts';

@@ -1,7 +1,7 @@
 /** Runs restore drills on a schedule, with one job per store so that other clusters get a turn. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import type { DrillResult } from '../../restore/drill/drill.ts';
+import type { DrillResult } from '../../drill/drill.ts';
 import { failedDrill, isArchivedResult, overdueMs, type DrillSummary, type DrillRecord } from '../../verify/drill-summary.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';

@@ -8,7 +8,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DoctorState } from '../../doctor/types.ts';
 import type { MaintainRequest } from '../../maintenance/maintain.ts';
-import type { DrillRequest } from '../../restore/drill/drill.ts';
+import type { DrillRequest } from '../../drill/drill.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { ChangeLogLine } from '../../verify/change-log-result.ts';
@@ -91,7 +91,7 @@ export const JOBS = {
     lane: 'heavy',
     order: 0,
     exclusive: false,
-    run: async (request: DrillRequest, context) => (await import('../../restore/drill/drill.ts')).drill(request, context),
+    run: async (request: DrillRequest, context) => (await import('../../drill/drill.ts')).drill(request, context),
   },
   index: {
     lane: 'heavy',

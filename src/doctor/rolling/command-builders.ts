@@ -3,7 +3,7 @@ import { DEFAULT_FILE } from '../../config/load/choose-file.ts';
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { command, hostOf } from '../../restore/plan/shell.ts';
+import { command, hostOf } from '../../restore-plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { completeCommand, ETCD_ONLY } from '../advice/commands.ts';
 import type { CheckContext } from '../types.ts';

@@ -10,7 +10,7 @@ import { ALLOW_PARTIAL_CHAIN } from '../../net/ca-certificates.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { Launch } from '../../platform/instances/types.ts';
 import { isSet, valueOf } from '../../platform/settings.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 
 type Tls = NonNullable<ClusterAccess['tls']>;
 

@@ -22,7 +22,7 @@ import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { readTlsFile } from '../../platform/start/tls-files.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import type { Sighting } from '../../succession/sightings.ts';
 import { command } from '../../util/quote.ts';
 import type { RecoverContext } from '../context.ts';

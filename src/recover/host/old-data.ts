@@ -10,7 +10,7 @@ import { isMovedAway } from '../../local-data/moved-away.ts';
 import { resolveLinks } from '../../local-data/paths.ts';
 import { Renames } from '../../local-data/renames.ts';
 import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
-import { BLOCKER } from '../../restore/directory/location.ts';
+import { BLOCKER } from '../../restore-build/directory/location.ts';
 
 const ROLLED_BACK = '.rolled-back-';
 

@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import { sharesCa } from '../../kubernetes/control-plane-files.ts';
 import { parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';

@@ -7,7 +7,7 @@ import { asError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { FileContent } from './file-sets.ts';
 import { type Pod, PODS } from './manifests.ts';

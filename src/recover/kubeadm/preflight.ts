@@ -4,7 +4,7 @@ import { fetchImageStatus, pullImage } from '../../platform/cri.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { kubeletObstacles } from '../../platform/start/obstacles.ts';
 import { findSandboxImage } from '../../platform/start/sandbox-image.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { describePod } from './manifests.ts';
 
 type Context = Pick<JobContext, 'signal' | 'progress'>;

@@ -10,7 +10,7 @@ import { isWithin } from '../../local-data/mounts.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { parseYaml } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { DEFAULT_PORT } from './api-server.ts';
 import { endpointUrlOf, hostOf, KUBERNETES_DIRECTORY, urlOf } from './client.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';

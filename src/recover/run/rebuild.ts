@@ -3,7 +3,7 @@ import { asError } from '../../errors.ts';
 import { accountOf } from '../../loss/account.ts';
 import type { LossAccount, Omission } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { findLaterObstacles, type Proposal } from '../assess.ts';
 import type { RecoverContext } from '../context.ts';
 import { saveControlPlane, withControlPlane } from '../control-plane.ts';

@@ -4,7 +4,7 @@ import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../kubernetes/types.ts';
 import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore/plan/statefulset/gitops.ts';
+import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore-plan/statefulset/gitops.ts';
 import { wait } from '../../util/waiting.ts';
 
 /** An ApplicationSet resets the annotations of its Applications within this time. */

@@ -1,9 +1,9 @@
 /** Builds the manifest of a helper pod from that of a restore Job, so it has the same identity, stores and keys. Pure. */
 import { isObject, listOf, partOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
-import { jobOf } from '../../restore/plan/statefulset/job-manifest.ts';
-import { etcdAccessOf } from '../../restore/plan/statefulset/jobs.ts';
-import type { JobInput, PodMember } from '../../restore/plan/statefulset/types.ts';
+import { jobOf } from '../../restore-plan/statefulset/job-manifest.ts';
+import { etcdAccessOf } from '../../restore-plan/statefulset/jobs.ts';
+import type { JobInput, PodMember } from '../../restore-plan/statefulset/types.ts';
 import { HELPER_DIRECTORY, HELPER_VARIABLE } from './protocol.ts';
 
 /** Its value is the StatefulSet. */

@@ -3,7 +3,7 @@ import { WardenError } from '../../errors.ts';
 import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { type HelperInput, helperManifestOf, type HelperParts } from './helper-manifest.ts';
 import { conditionOf, findStartError } from './pod-state.ts';
 import { poll } from './pods.ts';

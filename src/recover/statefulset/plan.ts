@@ -1,7 +1,7 @@
 /** Gathers the facts that the decision requests about a StatefulSet, until it has a plan. Changes nothing but helper pods. */
 import { WardenError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { decide } from '../decide/decide.ts';
 import { isDeclared } from '../decide/members.ts';
 import { asOldMember } from '../decide/pods/declarations.ts';

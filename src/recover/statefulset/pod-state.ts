@@ -6,7 +6,7 @@ import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import type { PodMember } from '../../restore-plan/statefulset/types.ts';
 import type { PodFacts, Volume } from '../decide/pods/types.ts';
 import type { GatheredFacts } from '../decide/types.ts';
 

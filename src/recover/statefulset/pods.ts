@@ -4,8 +4,8 @@ import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draf
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import { refused } from '../../restore/errors.ts';
-import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import { refused } from '../../restore-build/errors.ts';
+import type { PodMember } from '../../restore-plan/statefulset/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 

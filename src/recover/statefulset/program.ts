@@ -12,7 +12,7 @@ import { createGzip } from 'node:zlib';
 import { WardenError } from '../../errors.ts';
 import { exists } from '../../local-data/files.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { refused } from '../../restore/errors.ts';
+import { refused } from '../../restore-build/errors.ts';
 import { UnfitImage } from './helper-pod.ts';
 import { HELPER_DIRECTORY } from './protocol.ts';
 

@@ -1,7 +1,7 @@
 /** Notices etcd pods that fail to start, and reads why. The kubelet would restart them forever. */
 import { WardenError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import type { PodMember } from '../../restore-plan/statefulset/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { conditionOf, containerOf, findStartError, readLastExit } from './pod-state.ts';
 import { listPods, poll } from './pods.ts';

@@ -24,7 +24,7 @@ import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { checkRestored } from '../../restore/check/check.ts';
-import { inspectDataDir } from '../../restore/from-data/inspect.ts';
+import { inspectDataDir } from '../../member-data/inspect.ts';
 import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
 import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';

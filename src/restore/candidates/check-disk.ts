@@ -2,8 +2,8 @@
 import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
 import { provesDamage } from '../../verify/verify.ts';
-import type { LogApplier } from '../from-data/data-dir-source.ts';
-import { reconstructionText } from '../from-data/reconstruction.ts';
+import type { LogApplier } from '../../member-data/data-dir-source.ts';
+import { reconstructionText } from '../../member-data/reconstruction.ts';
 import { type BackupInputs, openMember } from '../prepare.ts';
 import { factsOf } from './collect.ts';
 import type { DataSource } from './types.ts';

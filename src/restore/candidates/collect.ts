@@ -10,9 +10,9 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { findProcessUsing } from '../../local-data/in-use.ts';
 import { newerSchema } from '../../mvcc/schema.ts';
 import { isEligible } from '../choose-backup.ts';
-import { type DataDirectory, lastPoint, inspectDataDir } from '../from-data/inspect.ts';
+import { type DataDirectory, lastPoint, inspectDataDir } from '../../member-data/inspect.ts';
 import { newerRestorePoints } from '../preview/newer-restore-points.ts';
-import { PLACEHOLDER } from '../targets.ts';
+import { PLACEHOLDER } from '../../restore-build/targets.ts';
 import type { DataSource, DiskLocation } from './types.ts';
 
 /**

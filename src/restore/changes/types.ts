@@ -13,11 +13,3 @@ export interface RecoveryPoint {
   /** Segments that contain some of the same revisions, but are not needed. */
   readonly others?: readonly StoredSegment[];
 }
-
-/** The revisions that the change log has beyond the restored backup. Both ends are inclusive. */
-export interface LeftOut {
-  readonly from: string;
-  readonly to: string;
-  /** The arguments that restore them too, in place of `--latest`. */
-  readonly args: readonly string[];
-}

@@ -1,8 +1,8 @@
 /** Finds the data on this host that a restore would move aside. */
 import { hex } from '../../etcd/ids.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
-import { resolveLocation } from '../directory/location.ts';
-import { type Doubt, findDoubt, lineageOf } from '../directory/old-data.ts';
+import { resolveLocation } from '../../restore-build/directory/location.ts';
+import { type Doubt, findDoubt, lineageOf } from '../old-data.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare.ts';
 
 export interface OldData {

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
-import type { PlanInput, PlanSource } from '../plan/types.ts';
+import type { PlanInput, PlanSource } from '../../restore-plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare.ts';
 
 /** The flags that the commands in a plan repeat. */

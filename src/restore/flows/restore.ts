@@ -2,9 +2,9 @@
 import type { JobContext } from '../../context.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
-import { leaseWarningsOf } from '../lease-warning.ts';
+import { leaseWarningsOf } from '../../restore-plan/lease-warning.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
-import type { RestorePlan } from '../plan/types.ts';
+import type { RestorePlan } from '../../restore-plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';

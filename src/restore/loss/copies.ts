@@ -8,7 +8,7 @@ import type { DataPaths } from '../../local-data/data-dir.ts';
 import { asDataDir } from '../../local-data/member-directory.ts';
 import type { History } from '../../loss/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { inspectDataDir, lastPoint } from '../from-data/inspect.ts';
+import { inspectDataDir, lastPoint } from '../../member-data/inspect.ts';
 import type { DataCopy } from './types.ts';
 
 const STATUS_TIMEOUT_MS = 3_000;

@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { Manifest } from '../../../src/format/types.ts';
-import { drill } from '../../../src/restore/drill/drill.ts';
+import { drill } from '../../../src/drill/drill.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { product } from '../../support/product.ts';

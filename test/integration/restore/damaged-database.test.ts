@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { readMetas } from '../../../src/boltdb/meta.ts';
 import { openRecords } from '../../../src/mvcc/records.ts';
-import { writeDatabase } from '../../../src/restore/from-data/replay.ts';
+import { writeDatabase } from '../../../src/member-data/replay.ts';
 import { minorsUnderTest, program, variants } from '../../../tools/programs.ts';
 import { inMemory } from '../../support/database/bolt-file.ts';
 import {

@@ -3,13 +3,13 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { drill, type DrillResult, type DrillRequest } from '../../../src/restore/drill/drill.ts';
+import { drill, type DrillResult, type DrillRequest } from '../../../src/drill/drill.ts';
 import type { JobContext } from '../../../src/context.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { RestoreRecord } from '../../../src/format/restore-record.ts';
 import type { KeyValue } from '../../../src/mvcc/key-value.ts';
-import { Comparison } from '../../../src/restore/drill/compare.ts';
-import { sweepDrills } from '../../../src/restore/drill/scratch-directory.ts';
+import { Comparison } from '../../../src/drill/compare.ts';
+import { sweepDrills } from '../../../src/restore-build/scratch/scratch-directory.ts';
 import { temporaryName } from '../../../src/store/temporary-files.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

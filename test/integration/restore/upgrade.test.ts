@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { checkRestored } from '../../../src/restore/check/check.ts';
-import type { Builder } from '../../../src/restore/types.ts';
+import type { Builder } from '../../../src/restore-build/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { hashAt, rebuild } from '../../support/restore/rebuild.ts';
 import { newSites, startRestored, type RestoredCluster } from '../../support/restore/restored-cluster.ts';

@@ -1,5 +1,5 @@
 import { usageError } from '../../../errors.ts';
-import type { DrillResult } from '../../../restore/drill/drill.ts';
+import type { DrillResult } from '../../../drill/drill.ts';
 import { ACCEPT_UNSIGNED } from '../../flags.ts';
 import { type Column, table } from '../../output/table.ts';
 import { exemptedBackup, withBackups } from '../../selection.ts';
@@ -44,7 +44,7 @@ export const definition = defineCommand({
         id: args[0],
         except: exemptedBackup(invocation),
       };
-      const { drillStores } = await import('../../../restore/drill/drill.ts');
+      const { drillStores } = await import('../../../drill/drill.ts');
       const lines = await drillStores(stores, subject, context);
       return {
         exitCode: exitCodeOf(lines),

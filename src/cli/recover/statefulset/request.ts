@@ -2,8 +2,8 @@
 import { usageError } from '../../../errors.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
-import { parseOwner } from '../../../restore/directory/owner.ts';
-import { refused } from '../../../restore/errors.ts';
+import { parseOwner } from '../../../restore-build/directory/owner.ts';
+import { refused } from '../../../restore-build/errors.ts';
 import { durationOption, firstGiven } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { parseRestoreOptions } from '../../restore/options.ts';

@@ -1,0 +1,241 @@
+/**
+ * Runs a restore drill on the newest backup in each store, reading from that store alone. If there is a change log, the
+ * drill restores a random point in time instead. Without an etcd binary on this host, only the restored files are
+ * checked. The results are written to every store of the cluster.
+ *
+ * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
+ * not run: this implies nothing about the backup, and the drill counts as not done.
+ */
+import { loadIdentities } from '../archive/age/identity.ts';
+import { openObject } from '../archive/open.ts';
+import { writeCheck } from '../catalog/facts.ts';
+import { findBackup } from '../catalog/find.ts';
+import { wasRemoved } from '../catalog/removal/removal-guard.ts';
+import { loadCatalog } from '../catalog/load.ts';
+import { factContext } from '../catalog/signing/settings.ts';
+import { type Backup, clusterIdsOf } from '../catalog/types.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import { formatDuration } from '../util/units.ts';
+import type { JobContext } from '../context.ts';
+import { asError, errorDetails, WardenError, type ErrorCode } from '../errors.ts';
+import { dataKey } from '../format/object-keys.ts';
+import type { DrillStats } from '../format/types.ts';
+import { describeNeeds } from '../kubernetes/encryption/needed-keys.ts';
+import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
+import { clusterOf, withStores } from '../store/stores.ts';
+import type { Store } from '../store/types.ts';
+import { provesDamage } from '../verify/verify.ts';
+import { areTrusted, type ReadSegmentOptions } from '../changes/segments/read-segments.ts';
+import { readStoredChanges } from '../changes/segments/stored-segments.ts';
+import type { RecoveryPointInputs } from '../restore/changes/database.ts';
+import type { RecoveryPoint } from '../restore/changes/types.ts';
+import { randomRecoveryPoint } from '../restore/changes/random-recovery-point.ts';
+import { sourceOfRecoveryPoint } from '../restore/changes/point-in-time-source.ts';
+import { chooseBackup } from '../restore/choose-backup.ts';
+import { refused, usageError } from '../restore-build/errors.ts';
+import { sourceOfBackup } from '../restore-build/snapshot-source.ts';
+import { chooseServer } from './choose-server.ts';
+import { sweepDrills } from '../restore-build/scratch/scratch-directory.ts';
+import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
+
+export interface DrillRequest {
+  readonly cluster: string;
+  /** The names of the stores to drill. Defaults to all stores of the cluster. */
+  readonly stores?: readonly string[] | undefined;
+  /** Defaults to the newest backup in each store. */
+  readonly id?: string | undefined;
+}
+
+/** The result for one store. */
+export interface DrillResult extends Partial<DrillStats> {
+  readonly store: string;
+  /** Undefined if the store holds no backup that can be restored. */
+  readonly id?: string;
+  readonly outcome: 'ok' | 'failed' | 'inconclusive';
+  readonly reason?: string;
+  /** Sentences that list the API server encryption keys that the restored data needs. */
+  readonly needs?: readonly string[];
+  /** The code of the error that stopped the drill (docs/errors.md). */
+  readonly code?: ErrorCode;
+}
+
+/**
+ * @returns one result for each store
+ * @throws WardenError `usage` for an unknown store or cluster; `ambiguous`, `nothing-found` for an unknown ID
+ */
+export async function drill(request: DrillRequest, context: JobContext): Promise<readonly DrillResult[]> {
+  const settings = clusterOf(context.config, request.cluster);
+  const { backup, changes } = settings;
+  return withStores(context.config, [...new Set([...backup.stores, ...changes.stores])], context.logger, (all) => {
+    const storesNamed = (names: readonly string[]): Store[] => all.filter(({ name }) => names.includes(name));
+    const subject = { ...request, cluster: settings.name, settings, changeStores: storesNamed(changes.stores) };
+    return drillStores(storesNamed(backup.stores), subject, context);
+  });
+}
+
+export interface DrillSubject extends DrillRequest {
+  readonly settings: Pick<ClusterConfig, 'drill' | 'dataDir' | 'endpoints' | 'encryption'>;
+  /** The stores that hold the change log. Defaults to the backup stores. */
+  readonly changeStores?: readonly Store[];
+  /** See `readTrustedCatalog`. */
+  readonly except?: readonly string[] | undefined;
+}
+
+/**
+ * See {@link drill}.
+ * @param stores all stores of the cluster, because the results are written to each of them
+ */
+export async function drillStores(stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<readonly DrillResult[]> {
+  const { cluster, settings } = subject;
+  const { signal, config, logger } = context;
+  const unknown = subject.stores?.find((name) => !stores.some((store) => store.name === name));
+  if (unknown !== undefined)
+    throw usageError(`cluster ${cluster} has no store ${unknown}`, `its stores are: ${stores.map(({ name }) => name).join(', ')}`);
+  // Report an invalid ID once, instead of one inconclusive drill for each store.
+  const id = subject.id === undefined ? undefined : findBackup(await loadCatalog(stores, cluster, context, subject), subject.id).id;
+  await sweepDrills(directoryOf(settings, context), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
+  const results: DrillResult[] = [];
+  for (const store of stores) {
+    if (subject.stores?.includes(store.name) === false) continue;
+    const result = await drillStore(store, stores, { ...subject, id }, context);
+    results.push(result);
+    const { outcome, ...fields } = result;
+    const error = { code: result.code, message: result.reason };
+    if (outcome === 'failed') logger.error({ ...fields, error }, 'the drill failed: the restored data differs from the backup');
+    else if (outcome === 'inconclusive') logger.warn({ ...fields, error }, 'the drill could not run');
+    else logger.info(fields, 'the drill succeeded');
+  }
+  return results;
+}
+
+function directoryOf({ drill }: DrillSubject['settings'], { config }: JobContext): string {
+  return drill.folder ?? config.stateDir;
+}
+
+async function drillStore(store: Store, stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<DrillResult> {
+  const { cluster, id, settings, changeStores = stores } = subject;
+  const { timeoutMs } = settings.drill;
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const signal = AbortSignal.any([context.signal, timeout]);
+  const timedContext = { ...context, signal };
+  let backup: Backup | undefined;
+  let level: DrillResult['level'];
+  let result: DrillResult;
+  try {
+    const catalog = await loadCatalog([store], cluster, timedContext, subject);
+    const identities = await loadIdentities(settings);
+    const pointInTime =
+      id === undefined
+        ? await keepIfTrusted(
+            randomRecoveryPoint(catalog, (await readStoredChanges(changeStores, cluster, signal)).segments, Math.random()),
+            {
+              stores: changeStores,
+              identities,
+              signal,
+            },
+          )
+        : undefined;
+    backup =
+      pointInTime?.backup ?? (id === undefined ? chooseBackup(catalog, { latest: true }, context.now()).backup : findBackup(catalog, id));
+    const what = `${backup.id}${pointInTime === undefined ? '' : ` with the changes up to revision ${pointInTime.revision}`}`;
+    context.progress({ step: 'drill', message: `running a restore drill of ${what} from ${store.name}`, subject: store.name });
+    const { encryption } = backup.manifest.stored;
+    if (encryption === 'age' && identities === undefined)
+      throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
+        hint: 'set encryption.identity, or run the drill on the host that has the identity',
+      });
+    const parent = directoryOf(settings, context);
+    if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
+    const { etcd, minor, why } = await chooseServer(backup.manifest.etcdVersion, settings.drill.etcd, signal);
+    level = etcd === undefined ? 'offline' : 'started';
+    const { source, open } =
+      pointInTime === undefined
+        ? inputFromBackup(backup, store, identities, timedContext)
+        : inputFromPointInTime(pointInTime, { stores: [store], changeStores, identities, store: store.name }, timedContext);
+    const request = { source, etcd, minor, parent, sample: settings.drill.sample, open };
+    const stats = await restoreAndVerify(request, timedContext).finally(() => void source.close());
+    const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which is a weaker check` };
+    const { kubernetes } = backup.manifest;
+    const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
+    result = { store: store.name, id: backup.id, outcome: 'ok', level, ...reason, ...needs, ...stats };
+  } catch (thrown) {
+    context.signal.throwIfAborted();
+    const timeoutError = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
+      hint: 'increase drill.timeout',
+    });
+    const error = timeout.aborted ? timeoutError : asError(thrown);
+    const { code, message, hint } = errorDetails(error);
+    context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
+    if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
+      return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was being read` };
+    result = {
+      store: store.name,
+      ...(backup === undefined ? {} : { id: backup.id }),
+      outcome: provesDamage(code) ? 'failed' : 'inconclusive',
+      ...(level === undefined ? {} : { level }),
+      // Stores and /readyz show only the reason, so it must include the hint.
+      reason: code === 'refused' && hint !== undefined ? `${message} (${hint})` : message,
+      code,
+    };
+  }
+  if (backup !== undefined) await recordResult(result, backup, stores, context);
+  return result;
+}
+
+/** Changes recorded before the first signature cannot be restored, so the drill then uses the backup alone. */
+async function keepIfTrusted(pointInTime: RecoveryPoint | undefined, readOptions: ReadSegmentOptions): Promise<RecoveryPoint | undefined> {
+  // Without the identity no drill is possible. The caller reports that.
+  const lacksIdentity = readOptions.identities === undefined && pointInTime?.segments.some(({ encrypted }) => encrypted) === true;
+  if (pointInTime === undefined || lacksIdentity) return pointInTime;
+  return (await areTrusted(pointInTime.segments, { ...readOptions, trust: pointInTime.trust })) ? pointInTime : undefined;
+}
+
+type DrillInput = Pick<ScratchRestoreRequest, 'source' | 'open'>;
+
+function inputFromBackup(backup: Backup, store: Store, identities: readonly string[] | undefined, context: JobContext): DrillInput {
+  const key = dataKey(backup.cluster, backup.id, backup.manifest.stored.encryption);
+  return {
+    source: sourceOfBackup(backup, [store], identities, context, { store: store.name }),
+    open: () => openObject(store, key, { signal: context.signal, identities }),
+  };
+}
+
+function inputFromPointInTime(pointInTime: RecoveryPoint, inputs: RecoveryPointInputs, context: JobContext): DrillInput {
+  const source = sourceOfRecoveryPoint(pointInTime, inputs, context, undefined);
+  // The source closes the file.
+  const open = async (): ReturnType<ScratchRestoreRequest['open']> => ({
+    ...(await source.database()).file,
+    close: () => Promise.resolve(),
+  });
+  return { source, open };
+}
+
+/** A drill's writes can delay the fsync of another etcd on the same disk, and so cause leader elections. */
+async function refuseSharedDisk(
+  parent: string,
+  { dataDir, endpoints }: DrillSubject['settings'],
+  clusterIds: readonly string[],
+): Promise<void> {
+  const shared = await findDataDirOnSameDevice(parent, dataDir, { endpoints, clusterIds });
+  if (shared === undefined) return;
+  throw refused(
+    `${parent} is on the same disk as the etcd data directory ${shared}`,
+    'set drill.folder to a directory on a different disk, or allow the shared disk with drill.sharedDisk (--shared-disk)',
+  );
+}
+
+async function recordResult(result: DrillResult, { id, cluster }: Backup, stores: readonly Store[], context: JobContext): Promise<void> {
+  const { store, outcome, reason, id: _, code, level, needs: _needs, ...stats } = result;
+  const drill = level === undefined ? {} : { drill: { level, ...stats } };
+  try {
+    await writeCheck(
+      stores,
+      cluster,
+      { kind: 'drill', id, store, outcome, ...drill, ...(reason === undefined ? {} : { reason }), ...(code === undefined ? {} : { code }) },
+      factContext(context, cluster),
+    );
+  } catch (error) {
+    context.signal.throwIfAborted();
+    context.logger.warn({ id, store, err: asError(error) }, 'cannot record the drill result');
+  }
+}

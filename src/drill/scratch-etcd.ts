@@ -1,0 +1,153 @@
+/** Starts the scratch etcd of a drill on a restored data directory. Only this process can use it. */
+import { writeFile } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { WardenError } from '../errors.ts';
+import { MemberClient } from '../etcd/client/member-client.ts';
+import type { ClusterAccess, NewMember } from '../etcd/types.ts';
+import type { EtcdBinary } from '../restore-build/etcd-binaries.ts';
+import { createDrillCertificate } from './certificate.ts';
+import { PID_FILE } from '../restore-build/scratch/scratch-directory.ts';
+import { etcdExitError } from '../restore-build/scratch/exit-error.ts';
+import { startGuarded, type GuardedProcess } from '../restore-build/scratch/guarded-process.ts';
+
+export interface DrillServer {
+  readonly access: ClusterAccess;
+  /** Rejects if etcd exits unexpectedly. Never resolves. */
+  readonly died: Promise<never>;
+  stop(): Promise<void>;
+}
+
+export interface ServerOptions {
+  readonly binary: EtcdBinary;
+  readonly directory: string;
+  readonly dataDir: string;
+  readonly member: NewMember;
+  readonly databaseBytes: number;
+  readonly signal: AbortSignal;
+}
+
+/** Another process can take a free port before etcd listens on it. */
+const MAX_PORT_ATTEMPTS = 5;
+const POLL_INTERVAL_MS = 100;
+const DIAL_TIMEOUT_MS = 2_000;
+/** A request to an etcd that is still starting may get no response, so it is retried after this timeout. */
+const STARTUP_REQUEST_TIMEOUT_MS = 10_000;
+/** This timeout is generous, because the scratch etcd runs at the lowest priority. */
+const REQUEST_TIMEOUT_MS = 60_000;
+/** With etcd's default quota of 2 GiB, a larger database would reject writes. */
+const QUOTA_BYTES = 8 * 2 ** 30;
+
+/**
+ * Resolves once etcd serves a linearizable read.
+ * @throws WardenError `verification-failed` if etcd rejects the data; `disk-full`, `failed` for problems with the host
+ */
+export async function startServer(options: ServerOptions): Promise<DrillServer> {
+  const { certificate, key } = createDrillCertificate(new Date());
+  await writeFile(join(options.directory, 'tls.pem'), certificate, { mode: 0o600 });
+  await writeFile(join(options.directory, 'tls.key'), key, { mode: 0o600 });
+  for (let attempt = 1; ; attempt += 1) {
+    const access = accessTo(options.directory, await findFreePort());
+    const etcd = await startGuarded(options.binary.path, argumentsFor(options, access), join(options.directory, PID_FILE));
+    try {
+      await waitUntilReady(etcd, access, options);
+      return serverOf(etcd, access);
+    } catch (error) {
+      await etcd.stop();
+      if (attempt === MAX_PORT_ATTEMPTS || !portTaken(etcd)) throw error;
+    }
+  }
+}
+
+function serverOf(etcd: GuardedProcess, access: ClusterAccess): DrillServer {
+  let stopping = false;
+  const died = etcd.exited.then((code) => {
+    if (stopping) return new Promise<never>(() => {});
+    throw etcdExitError(etcd, code);
+  });
+  died.catch(() => {}); // prevents an unhandled rejection
+  return {
+    access,
+    died,
+    async stop() {
+      stopping = true;
+      await etcd.stop();
+    },
+  };
+}
+
+function accessTo(directory: string, port: number): ClusterAccess {
+  const certFile = join(directory, 'tls.pem');
+  return {
+    name: 'drill',
+    endpoints: [`https://127.0.0.1:${port}`],
+    tls: { caFile: certFile, certFile, keyFile: join(directory, 'tls.key') },
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    dialTimeoutMs: DIAL_TIMEOUT_MS,
+    streamIdleTimeoutMs: REQUEST_TIMEOUT_MS,
+    discover: false,
+  };
+}
+
+function argumentsFor({ binary, dataDir, member, databaseBytes }: ServerOptions, { endpoints, tls }: ClusterAccess): string[] {
+  const peer = member.peerUrls.join(',');
+  return [
+    `--name=${member.name}`,
+    `--data-dir=${dataDir}`,
+    `--listen-client-urls=${endpoints[0]}`,
+    `--advertise-client-urls=${endpoints[0]}`,
+    // There are no other members, so any port will do.
+    '--listen-peer-urls=https://127.0.0.1:0',
+    `--initial-advertise-peer-urls=${peer}`,
+    `--initial-cluster=${member.name}=${peer}`,
+    ...['', 'peer-'].flatMap((scope) => [
+      `--${scope}cert-file=${tls?.certFile}`,
+      `--${scope}key-file=${tls?.keyFile}`,
+      `--${scope}trusted-ca-file=${tls?.caFile}`,
+      `--${scope}client-cert-auth`,
+    ]),
+    '--logger=zap',
+    '--log-outputs=stderr',
+    '--log-level=warn',
+    `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
+    // The flag exists since 3.5. The data is deleted anyway, and fsync would slow down another etcd on the same disk.
+    ...(binary.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
+  ];
+}
+
+async function waitUntilReady(etcd: GuardedProcess, access: ClusterAccess, { signal }: ServerOptions): Promise<void> {
+  const client = new MemberClient({ ...access, requestTimeoutMs: STARTUP_REQUEST_TIMEOUT_MS }, access.endpoints[0]!);
+  try {
+    for (;;) {
+      signal.throwIfAborted();
+      const code = etcd.code();
+      if (code !== undefined) throw etcdExitError(etcd, code);
+      try {
+        await client.linearizableRead(signal);
+        return;
+      } catch (error) {
+        signal.throwIfAborted();
+        if (error instanceof WardenError && portTaken(etcd)) throw error;
+      }
+      await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+    }
+  } finally {
+    client.close();
+  }
+}
+
+function portTaken(etcd: GuardedProcess): boolean {
+  return etcd.output().includes('address already in use');
+}
+
+function findFreePort(): Promise<number> {
+  const server = createServer();
+  return new Promise((resolve, reject) => {
+    server.once('error', reject);
+    server.listen(0, '127.0.0.1', () => {
+      const { port } = server.address() as AddressInfo;
+      server.close(() => resolve(port));
+    });
+  });
+}
