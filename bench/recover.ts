@@ -13,11 +13,11 @@ import { recover, type RecoverOptions, untilWaiting } from '../test/support/node
 import { keptNetwork, WORKSTATION_S3 } from '../test/support/nodes/shared.ts';
 import { until } from '../test/support/processes.ts';
 import { program } from '../tools/programs.ts';
-import { verdict } from './bounds.ts';
+import { type Bound, verdict } from './bounds.ts';
 import { summarize, table } from './measure.ts';
 import { benchRecoverStatefulSet } from './recover-statefulset.ts';
 
-const LIMITS = { readySeconds: 60, votersSeconds: 180 };
+const LIMITS = { readySeconds: 30, votersSeconds: 60 };
 const DATABASE_MB = 200;
 const WAIT = { timeoutMs: 600_000, everyMs: 250 };
 const PKI = '/etc/kubernetes/pki/etcd';
@@ -68,9 +68,11 @@ async function benchKubeadm(cluster: Cluster, rounds: number): Promise<boolean> 
     votersSeconds: summarize(times.map((each) => each.votersSeconds)).median,
   }));
   const fields = ['readySeconds', 'votersSeconds'] as const;
+  const byScript = medians[1]!;
+  const boundOf = (field: keyof Times): Bound => ({ goal: Math.round(byScript[field]), limit: LIMITS[field] });
   const rows = candidates.map(({ name }, index) => [
     name,
-    ...fields.map((field) => verdict(medians[index]![field], index === 0 ? LIMITS[field] : undefined, ' s')),
+    ...fields.map((field) => verdict(medians[index]![field], index === 0 ? boundOf(field) : undefined, ' s')),
   ]);
   console.log(table([`${DATABASE_MB} MB, median of ${rounds}`, 'API server ready', 'three voters'], rows));
   return fields.every((field) => medians[0]![field] <= LIMITS[field]);

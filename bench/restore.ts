@@ -18,7 +18,8 @@ const LIMITS = {
   rewritingToTool: 1.6,
   fromS3ToChain: { goal: 0.6, limit: 1.0 },
   rssMiB: { goal: 200, limit: 240 },
-  readings: 1.05,
+  /** The plan reads a few MiB before the download, whatever the size. */
+  readings: 1.1,
 };
 
 /** A restore probes these addresses for a running member, so they are loopback addresses. */
