@@ -123,9 +123,10 @@ test('without access to the image, the export says what is missing and why, or f
 });
 
 test('an offline host without the sandbox image is refused', () => {
-  expect(read('no-sandbox.out')).toContain(`this host lacks the image ${SANDBOX}`);
+  const message: unknown = expect.stringContaining(`this host lacks the image ${SANDBOX}`);
+  expect(JSON.parse(read('no-sandbox.out'))).toMatchObject({ checked: message, restartGates: [{ verdict: 'refused', message }] });
 });
 
 test("an image that the kubelet's image service has renamed is found, and so is its etcd", () => {
-  expect(JSON.parse(read('renamed.out'))).toEqual({ checked: [], copied: statSync(program('etcd', '3.6')).size });
+  expect(JSON.parse(read('renamed.out'))).toEqual({ checked: [], restartGates: [], copied: statSync(program('etcd', '3.6')).size });
 });

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } from '@grpc/grpc-js';
 import { contentsOf } from '../../src/kubernetes/field-records.ts';
+import { checkImages } from '../../src/member/restart/rehearsals.ts';
 import { copyFromImage } from '../../src/platform/container-images.ts';
 import { checkKubelet } from '../../src/recover/kubeadm/preflight.ts';
 import { bytesField } from '../../src/restore-build/directory/encoding.ts';
@@ -24,8 +25,9 @@ await promisify(server.bindAsync.bind(server))(`unix://${ownSocket}`, ServerCred
 
 const manifest = JSON.stringify({ spec: { containers: [{ image }] } });
 const checked = await checkKubelet([manifest], { signal, progress: () => undefined }).catch(String);
+const restartGates = await checkImages({ manifest: 'etcd.yaml' }, { image }, { signal, progress: () => undefined });
 const copy = `/run/etcd-${process.pid}`;
 const copied = await copyFromImage({ image, paths: ['/usr/local/bin/etcd'] }, copy, signal).then(() => readFileSync(copy).length, String);
-process.stdout.write(JSON.stringify({ checked, copied }));
+process.stdout.write(JSON.stringify({ checked, restartGates, copied }));
 server.forceShutdown();
 runtime.close();

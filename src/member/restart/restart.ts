@@ -26,6 +26,7 @@ import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
 import { type RestartFacts, restartGates } from './gates.ts';
 import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
 import { readNextStart } from './next-start.ts';
+import { checkHandshake, checkImages } from './rehearsals.ts';
 import { startGates } from './start-gates.ts';
 
 export interface RestartRequest extends LocalChoice {
@@ -48,7 +49,7 @@ const POLL_MS = 500;
 /** A cluster without a quorum may regain it with this member, or may need others to start first. */
 const ELECTION_GRACE_MS = 10_000;
 
-/** Changes nothing. */
+/** Changes nothing, except that it pulls a missing image. */
 export async function planRestart(request: RestartRequest, context: JobContext): Promise<RestartPlan> {
   const { signal, logger, progress } = context;
   const cluster = clusterOf(context.config, request.cluster);
@@ -92,7 +93,11 @@ export async function planRestart(request: RestartRequest, context: JobContext):
       obstacle: await service.findObstacle(signal),
     });
     const start = await readNextStart(instance, launch, context.now(), signal);
-    return [...stopGates, ...startGates(member, request.changes, start)];
+    const checked = [...stopGates, ...startGates(member, request.changes, start)];
+    if (refusedBy(checked).length > 0) return checked;
+    const handshakeGates = await checkHandshake(launch, member.own, access, signal);
+    const imageGates = await checkImages(instance, launch, context);
+    return [...checked, ...handshakeGates, ...imageGates];
   }
 
   async function catchUp(findFailure: StartWatch, hadQuorum: boolean): Promise<string | undefined> {

@@ -29,7 +29,7 @@ import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import { readJournal } from '../journal.ts';
 import { checkKubelet } from '../kubeadm/preflight.ts';
-import { rehearseHandshake } from './handshake.ts';
+import { rehearseHandshake } from '../../platform/start/handshake.ts';
 import { serviceOf } from './service.ts';
 import { CONTROL_PLANE, findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
 import { listDependents, readUnitUser, unitService } from '../../platform/service/systemd.ts';

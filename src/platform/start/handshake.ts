@@ -1,16 +1,15 @@
-/** Rehearses the TLS handshake with the new member, against a server in memory that has etcd's own files. */
+/** Rehearses the TLS handshake with etcd after its next start, against a server in memory that has etcd's own files. */
 import { once } from 'node:events';
 import { duplexPair } from 'node:stream';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { asError } from '../../errors.ts';
+import { asError, WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { ALLOW_PARTIAL_CHAIN } from '../../net/ca-certificates.ts';
-import { readText } from '../../platform/instances/files.ts';
-import type { Launch } from '../../platform/instances/types.ts';
-import { isSet, valueOf } from '../../platform/settings.ts';
-import { refused } from '../../restore-build/errors.ts';
+import { readText } from '../instances/files.ts';
+import type { Launch } from '../instances/types.ts';
+import { isSet, valueOf } from '../settings.ts';
 
 type Tls = NonNullable<ClusterAccess['tls']>;
 
@@ -32,7 +31,7 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   if (!endpoint.secure) return;
   const options = new TlsMaterial(tls).connectOptions(endpoint);
   const fail = (what: string, hint: string): never => {
-    throw refused(`the connection to the new member at ${url} would fail: ${what}`, hint);
+    throw new WardenError('refused', `after etcd starts, the connection to ${url} would fail: ${what}`, { hint });
   };
   const { 'cert-file': certFile, 'trusted-ca-file': caFile } = launch.tlsFiles ?? {};
   const clientHint = `set --cert and --key (tls.certFile, tls.keyFile) to a valid client certificate${caFile === undefined ? '' : ` that is signed by ${caFile}`}`;
