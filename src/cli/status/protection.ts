@@ -1,6 +1,6 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { generationFor } from '../../catalog/history/generations.ts';
-import { type Catalog, isProved } from '../../catalog/types.ts';
+import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -86,10 +86,7 @@ export function protectionText(
     firstSinceMs !== undefined
       ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
       : latest === undefined
-        ? colored(
-            'red',
-            `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : backups === 1 ? 'the only backup is not verified' : `none of the ${backups} backups is verified`}`,
-          )
+        ? colored('red', `NOT PROTECTED: ${whyUnprotected(catalog)}`)
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
             proved === undefined
@@ -101,6 +98,24 @@ export function protectionText(
           ],
     labelled('note', catalogNotes(catalog)),
   ];
+}
+
+function whyUnprotected({ backups }: Catalog): string {
+  const flaws = backups.map(flawOf);
+  if (flaws.length === 0) return 'there is no backup';
+  if (flaws.length === 1) return `the only backup is ${flaws[0]}`;
+  const counts = Array.from(
+    Map.groupBy(flaws, (flaw) => flaw),
+    ([flaw, same]) => `${same.length} ${flaw}`,
+  );
+  return `none of the ${flaws.length} backups counts: ${counts.join(', ')}`;
+}
+
+/** @param backup one that does not protect the running cluster */
+function flawOf({ state, suspect, copies }: Backup): string {
+  if (state === 'damaged') return 'damaged';
+  if (suspect !== undefined) return 'suspect';
+  return copies.some(({ verified }) => verified) ? 'from another cluster' : 'not verified';
 }
 
 function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): Text {

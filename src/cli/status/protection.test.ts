@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest';
+import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { readCatalog } from '../../catalog/read.ts';
+import { render } from '../output/text.ts';
+import { protectionOf, protectionText } from './protection.ts';
+
+test.each([
+  [['10'], 'the only backup is damaged'],
+  [['10', '11'], 'none of the 2 backups counts: 2 damaged'],
+])('backups that were cut are called damaged: %s', async (hours, expected) => {
+  const store = memoryStore('disk');
+  for (const hour of hours) {
+    const manifest = seedBackup([store], { time: `2026-11-22T${hour}:00:00.000Z`, stores: ['disk'] });
+    store.objects.set(keyOfData(manifest), { body: Buffer.alloc(1), modified: new Date(0) });
+  }
+  const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
+  expect(render(protectionText(protectionOf(catalog), catalog, options), Infinity)).toContain(expected);
+});
