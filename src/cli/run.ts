@@ -129,7 +129,7 @@ async function runCommand(
   const [{ loadConfig }, { realFiles }, { DEFAULT_FILE }] = await Promise.all([
     import('../config/load/load.ts'),
     import('../config/load/file-access.ts'),
-    import('../config/load/choose-file.ts'),
+    import('../config/load/default-file.ts'),
   ]);
   let loaded: LoadedConfig;
   let local: LocalEtcd = {};

@@ -2,7 +2,7 @@
  * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
-import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { flagOptions } from '../config/options/flags.ts';
 import type { Config } from '../config/types.ts';
 import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
-import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { readStartAdvice } from './installed-service.ts';
 import { dropInOf } from './units.ts';
 

@@ -1,7 +1,7 @@
 /** Finds the systemd service of this host, and words the advice to start the daemon. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { exists } from './files.ts';
 
 export const UNIT_DIRECTORY = '/etc/systemd/system';

@@ -1,6 +1,6 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
-import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { Config } from '../config/types.ts';

@@ -5,8 +5,7 @@ import { readFailure, type FileAccess } from './file-access.ts';
 import type { Environment, Flags } from './given-values.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
 import type { ConfigProblem } from './problems.ts';
-
-export const DEFAULT_FILE = '/etc/etcd-warden/config.yaml';
+import { DEFAULT_FILE } from './default-file.ts';
 
 export interface ChosenFile {
   /** An absolute path. */

@@ -1,7 +1,8 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
 import { command } from '../../util/quote.ts';
 import { azureEndpoint } from '../formats/store-address.ts';
-import { DEFAULT_FILE, type ChosenFile } from './choose-file.ts';
+import type { ChosenFile } from './choose-file.ts';
+import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
 import { givenNames, INSECURE_TRANSPORT, type Environment, type Flags } from './given-values.ts';
 import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';

@@ -1,4 +1,4 @@
-import { DEFAULT_FILE } from '../../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 

@@ -1,5 +1,5 @@
 /** Builds command lines that connect to the cluster in the same way as the doctor run did. */
-import { DEFAULT_FILE } from '../../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';

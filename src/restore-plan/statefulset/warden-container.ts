@@ -2,7 +2,7 @@
 import { basename } from 'node:path/posix';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { DEFAULT_FILE } from '../../config/load/choose-file.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { imageOf } from '../../platform/statefulset/image.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { WardenContainer } from './types.ts';
