@@ -8,7 +8,9 @@ import { reportMaintenance } from '../maintenance/status.ts';
 import { clusterOf } from '../store/stores.ts';
 import { nextText } from './output/steps.ts';
 import { chosenCluster } from './selection.ts';
-import { probedFindings } from '../doctor/assessment/probed.ts';
+import { assessCluster } from '../doctor/assessment/assess.ts';
+import { evaluateSuccession } from '../doctor/members/succession.ts';
+import { peekSuccessionState } from '../succession/peek.ts';
 import type { CommandResult, Invocation } from './command.ts';
 
 /** @param knownView the latest cluster probe, if it included reads */
@@ -21,7 +23,9 @@ export async function withNextSteps(
   try {
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     const view = knownView ?? (await probeCluster(accessOf(cluster), { signal, logger, reads: true }));
-    const findings = probedFindings(view);
+    const state = view.strays.length > 0 ? await peekSuccessionState(cluster, view, context) : undefined;
+    const succession = state && { state, findings: evaluateSuccession(state, cluster.backup.stores.length > 0) };
+    const { findings } = assessCluster({ view, succession }, context.now().getTime());
     const maintenance = () => reportMaintenance(cluster, context, { view });
     const facts = await collectAdviceFacts({ cluster, view, context, maintenance }, findings);
     return { ...result, text: [result.text, nextText(nextSteps(advise(findings, facts)))] };

@@ -10,6 +10,7 @@ import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
 import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
+import { disputeSteps } from './advice/dispute.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
 import { leftBehindSteps, suspectSteps } from './advice/recover.ts';
 import { diskSteps, spaceSteps } from './advice/space.ts';
@@ -40,6 +41,7 @@ const acceptSteps: Adviser = (_, { warden }) => [
 /** Findings that are not listed here provide their own steps. */
 const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-quorum': quorumSteps,
+  'cluster-disputed': disputeSteps,
   'foreign-member': foreignMemberSteps,
   'corrupt-alarm': dataSteps,
   'members-disagree': dataSteps,
@@ -66,7 +68,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   // Certificate problems can be the reason why members cannot connect to each other.
   ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'],
   // The steps for an outage start or restart members.
-  ['force-new-cluster-set', 'no-quorum'],
+  ['cluster-disputed', 'force-new-cluster-set', 'no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
   ['writes-left-behind'],
   ['defrag-paused', 'no-space', 'quota-near'],

@@ -28,7 +28,7 @@ import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { assessStored } from '../succession/with-catalog.ts';
 import type { SuccessionState } from '../succession/types.ts';
-import { deferToSuccession } from './members/succession.ts';
+import { explainFindings } from './assessment/assess.ts';
 
 const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
 
@@ -119,7 +119,8 @@ async function assessRecoveries({
 /** Attaches steps to the findings, and orders the steps. */
 async function withAdvice(checked: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
   const { view, succession } = checkContext;
-  const reports = checked.map((report) => ({ ...report, findings: deferToSuccession(report.findings, view, succession) }));
+  const causes = checked.flatMap((report) => report.findings).filter(({ role }) => role === 'cause');
+  const reports = checked.map((report) => ({ ...report, findings: explainFindings(report.findings, { view, state: succession, causes }) }));
   const findings = reports.flatMap((report) => report.findings);
   const known = { ...(await collectBackupFacts(checkContext)), ...(await collectDataFacts(checkContext, findings)) };
   const facts = await collectAdviceFacts(checkContext, findings, known);

@@ -9,7 +9,7 @@ import type { FindingCode } from '../telemetry/findings/findings.ts';
 import type { RemedyParts } from '../telemetry/findings/remedy.ts';
 import type { MetricsSample, SamplesByMember } from './metrics-sample.ts';
 import type { StoredSource } from './stored-backups.ts';
-import type { SuccessionState } from '../succession/types.ts';
+import type { Dispute, SuccessionState } from '../succession/types.ts';
 
 /** `host` is reported only if this host has a member that does not respond, or an unfinished recovery. */
 export const CHECKS = ['host', 'leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
@@ -38,6 +38,8 @@ export interface Finding {
   readonly steps?: readonly Step[];
   /** The stored data that has writes which the cluster lacks. Not part of the JSON output. */
   readonly newerData?: NewestPoint;
+  /** The facts of `cluster-disputed`. Not part of the JSON output. */
+  readonly dispute?: Dispute;
   /** No adviser replaces these steps, even if there are none. Not part of the JSON output. */
   readonly isFinal?: true;
   /** A `cause` was found on this host, and comes first. A `symptom` follows from it, and shares its steps. Not part of the JSON output. */

@@ -1,5 +1,6 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
-import { type Backup, isImported } from '../catalog/types.ts';
+import { acceptedClusterIds } from '../catalog/history/generations.ts';
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
@@ -93,6 +94,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     unlisted,
     twins: unlisted.filter(({ state }) => state === 'responds'),
     own,
+    displaced: isOwnDisk ? undefined : displacedDataOf({ member, disk, current }, inputs.catalog),
     reported,
     runsOnDeletedFiles: !member.hasData && (localRevision ?? 0n) > 1n,
     hasAlarm: (quorum?.view.alarms.length ?? 0) > 0,
@@ -104,6 +106,21 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     quorum,
     revision,
   };
+}
+
+/** Hosts that lost their data can form a new cluster that lists this host, whose disk then has the only real data. */
+function displacedDataOf(
+  { member, disk, current }: Pick<Situation, 'member' | 'disk' | 'current'>,
+  catalog: Catalog | undefined,
+): Situation['displaced'] {
+  // A StatefulSet's recovery compares all volumes itself.
+  if (disk === undefined || member.identity === undefined || member.pod !== undefined) return undefined;
+  const started = disk.summary.members.filter(({ clientUrls }) => clientUrls.length > 0);
+  if (started.length < 2) return undefined;
+  const { clusterId } = member.identity;
+  // An empty store accepts whichever cluster is backed up first, so only a later one shows an operator's choice.
+  const [, ...chosenIds] = catalog === undefined ? [] : acceptedClusterIds(catalog);
+  return chosenIds.at(-1) === current.clusterId ? undefined : { clusterId, revision: disk.summary.head.revision };
 }
 
 /** A manual restore, or `--force-new-cluster`, removes the other members from the list, but does not stop them. */

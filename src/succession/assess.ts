@@ -12,6 +12,7 @@ import { hex } from '../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, successionsAround, winnerOf } from '../format/succession.ts';
 import { probeKeptQuorum } from './contest.ts';
+import { findDisputes } from './disputes.ts';
 import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
 import { dialable, type Sighting, sightMembers } from './sightings.ts';
 import type { Side, SuccessionState } from './types.ts';
@@ -25,6 +26,8 @@ export interface AssessOptions {
   readonly votersBefore?: number | undefined;
   /** The most voters that each cluster had since then, by cluster ID. */
   readonly votersReached?: Readonly<Record<string, number>> | undefined;
+  /** The clusters that the stores have accepted, oldest first. */
+  readonly acceptedIds?: readonly string[] | undefined;
   /** How long to wait for a member. The default suits a command. */
   readonly contactMs?: number;
 }
@@ -38,7 +41,7 @@ const READ_TIMEOUT_MS = 3_000;
 export async function assessSuccession(
   access: ClusterAccess,
   view: ClusterView,
-  { keyPrefix, stored, votersBefore, votersReached, contactMs }: AssessOptions,
+  { keyPrefix, stored, votersBefore, votersReached, acceptedIds = [], contactMs }: AssessOptions,
   context: Pick<JobContext, 'signal' | 'now'>,
 ): Promise<SuccessionState> {
   const { signal } = context;
@@ -71,6 +74,8 @@ export async function assessSuccession(
   const before = isSmaller
     ? expectedVoters(records, clusterId, { ...sizes, accepted: await readAcceptedSize(access, endpoint, limited()) })
     : 0;
+  const unrelated = foreign.filter((each) => !isRelated(each));
+  const disputes = await findDisputes(access, { view, unrelated, acceptedIds }, signal);
   signal.throwIfAborted();
   return {
     clusterId,
@@ -81,7 +86,8 @@ export async function assessSuccession(
       ([id, members]) => sideOf(id, members, view, records),
     ),
     uninformed: [...new Set(related.filter(lacksRecords).map((each) => each.clusterId))],
-    unrelated: foreign.filter((each) => !isRelated(each) && each.records !== undefined).map((each) => each.endpoint),
+    disputes,
+    unrelated: unrelated.filter((each) => each.records !== undefined).map((each) => each.endpoint),
     voters: view.voters < before ? { now: view.voters, before } : undefined,
   };
 }

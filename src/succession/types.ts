@@ -10,6 +10,34 @@ export interface Side {
   readonly revision: bigint | undefined;
 }
 
+/** One cluster of a dispute. It is plain JSON. */
+export interface Party {
+  readonly clusterId: string;
+  /** The members that respond. */
+  readonly members: Side['members'];
+  /** Undefined if no member reports its status. */
+  readonly revision: string | undefined;
+  /** Its data came from a snapshot, so an operator has created it on purpose. */
+  readonly isRestored: boolean;
+}
+
+/** `taken`: a member of the selected cluster runs at its address. */
+export interface RivalVoter {
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly state: 'responds' | 'taken' | 'absent';
+}
+
+/** The endpoints have selected one cluster, but a rival may be the real one, and no recovery relates the two. */
+export interface Dispute {
+  readonly selected: Party;
+  readonly rival: Party;
+  /** Empty if the rival does not return its member list. */
+  readonly rivalVoters: readonly RivalVoter[];
+  /** What shows that the rival is the real cluster. Undefined if nothing decides. */
+  readonly evidence: 'stores' | 'revision' | undefined;
+}
+
 /** What a running cluster, its former peers and the stores know about its recoveries. */
 export interface SuccessionState {
   readonly clusterId: string;
@@ -23,6 +51,7 @@ export interface SuccessionState {
   readonly uninformed: readonly string[];
   /** Addresses of other clusters whose key shows that they have nothing to do with this one. */
   readonly unrelated: readonly string[];
+  readonly disputes?: readonly Dispute[];
   /** The newest data of each of these clusters in the stores, by cluster ID. Undefined if the stores were not listed. */
   readonly stored?: Readonly<Record<string, NewestPoint>> | undefined;
   /** Set while the cluster has fewer voters than before its restore, and no operator has accepted that. */

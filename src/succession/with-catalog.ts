@@ -1,5 +1,5 @@
 /** Assesses a cluster for a command that has listed the stores. The daemon has only an inventory, and does not load the catalog. */
-import { votersBeforeRestore, votersReached } from '../catalog/history/generations.ts';
+import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../catalog/history/generations.ts';
 import { clusterIdsIn, successionsOf } from '../catalog/history/successions.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { newestBackupOf, newestPointAfter } from '../changes/newest-point.ts';
@@ -26,7 +26,8 @@ export async function assessStored(
 ): Promise<SuccessionState> {
   const stored = catalog === undefined ? [] : successionsOf(catalog);
   const votersBefore = catalog && votersBeforeRestore(catalog, hex(view.clusterId));
-  const options = { keyPrefix: cluster.keyPrefix, stored, votersBefore, votersReached: catalog && votersReached(catalog) };
+  const acceptedIds = catalog && acceptedClusterIds(catalog);
+  const options = { keyPrefix: cluster.keyPrefix, stored, acceptedIds, votersBefore, votersReached: catalog && votersReached(catalog) };
   const state = await assessSuccession(accessOf(cluster), view, options, context);
   if (catalog === undefined || state.records.length === 0) return state;
   const segments = await listSegments();

@@ -1,7 +1,16 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { cycles, impurities, importsOf, innerLayerViolations, layerViolations, readSources, undeclared } from './import-graph.ts';
+import {
+  cycles,
+  impurities,
+  impuritiesBehind,
+  importsOf,
+  innerLayerViolations,
+  layerViolations,
+  readSources,
+  undeclared,
+} from './import-graph.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const sources = readSources(join(ROOT, 'src'));
@@ -18,6 +27,10 @@ describe('the import graph of src', () => {
 
   test('pure directories use no clock, disk or network', () => {
     expect(impurities(sources)).toEqual([]);
+  });
+
+  test('the assessment, with all that it loads, uses no clock, disk or network', () => {
+    expect(impuritiesBehind(sources, 'doctor/assessment')).toEqual([]);
   });
 
   test('there are no import cycles', () => {
@@ -108,6 +121,12 @@ describe('the import graph check', () => {
     const lines = ["import { readFile } from 'node:fs/promises';", 'export const now = Date.now();'];
     const files = ['boltdb/a.ts', 'maintenance/planner/a.ts', 'maintenance/a.ts', 'store/a.ts'].map((path) => file(path, ...lines));
     expect(impurities(files)).toHaveLength(4);
+  });
+
+  test('follows the value imports of a pure directory to clock and disk access, but not its type imports', () => {
+    const impure = file('b/y.ts', "import { readFile } from 'node:fs/promises';", 'export const now = Date.now();');
+    expect(impuritiesBehind([file('a/x.ts', "import { now } from '../b/y.ts';"), impure], 'a')).toHaveLength(2);
+    expect(impuritiesBehind([file('a/x.ts', "import type { Y } from '../b/y.ts';"), impure], 'a')).toEqual([]);
   });
 
   test('finds a cycle of three files', () => {

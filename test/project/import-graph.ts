@@ -70,6 +70,8 @@ const PROJECT_FILE = /\.(?:ts|json)$/;
 // Matches a statement at the start of a line, as oxfmt formats it, or an `import()` call anywhere.
 const IMPORT = /^(?:import|export)\b(?:[\w\s{},*$]*\bfrom)?\s*'([^'\s]+)'|\bimport\(\s*'([^'\s]+)'/gm;
 const TYPE_IMPORT = /^(?:import|export) type\b[\w\s{},*$]*\bfrom\s*'[^']+'/gm;
+// These functions only parse a string.
+const ADDRESS_SYNTAX_IMPORT = /^import \{(?: isIP(?:v[46])?(?: as \w+)?,?)+ \} from 'node:net';/m;
 const IMPURE = /\b(?:Date\.now|new Date\(\)|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|fetch)\b|\bprocess\./;
 
 /** Reads every source file under a directory. Tests are not part of the graph. */
@@ -94,12 +96,31 @@ const VALUE_IMPORT = /^(?:import|export)\b(?!\s+type\b)(?:[\w\s{},*$]*\bfrom)?\s
 
 /** Lists the packages and Node modules that load together with these files. It follows `import` statements, but not `import()` calls. */
 export function loadedWith(files: readonly SourceFile[], entries: readonly string[]): ReadonlySet<string> {
+  return new Set([...reachedFrom(files, entries)].filter((name) => !PROJECT_FILE.test(name)));
+}
+
+function reachedFrom(files: readonly SourceFile[], entries: readonly string[]): ReadonlySet<string> {
   const texts = new Map(files.map(({ path, text }) => [path, text]));
   const reached = new Set(entries);
   for (const path of reached)
     for (const [, name = ''] of withoutComments(texts.get(path) ?? '').matchAll(VALUE_IMPORT))
       reached.add(name.startsWith('.') ? posix.join(posix.dirname(path), name) : name);
-  return new Set([...reached].filter((name) => !PROJECT_FILE.test(name)));
+  return reached;
+}
+
+/** For a pure directory that calls into other directories: lists the clock, disk and network access in all that it loads. */
+export function impuritiesBehind(files: readonly SourceFile[], directory: string): string[] {
+  const entries = files.map(({ path }) => path).filter((path) => path.startsWith(`${directory}/`));
+  if (entries.length === 0) return [`${directory} has no files`];
+  const reached = reachedFrom(files, entries);
+  return files
+    .filter(({ path }) => reached.has(path))
+    .flatMap(({ path, text }) => {
+      const code = withoutComments(text).replaceAll(TYPE_IMPORT, '').replace(ADDRESS_SYNTAX_IMPORT, '');
+      const modules = importsOf({ path, text: code }).filter((name) => !PROJECT_FILE.test(name) && !HARMLESS.has(name));
+      const calls = [IMPURE, /\bimport\(/].flatMap((pattern) => pattern.exec(code)?.[0] ?? []);
+      return [...modules, ...calls].map((name) => `${path} uses ${name}, but ${directory} loads it and is pure`);
+    });
 }
 
 /** Describes each import that violates the layering, in one sentence. */

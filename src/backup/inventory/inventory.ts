@@ -2,7 +2,7 @@
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
-import { generationFor, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
+import { acceptedClusterIds, generationFor, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
@@ -78,6 +78,8 @@ export interface BackupInventory {
   readonly restored?: { readonly clusterId: string; readonly votersBefore: number };
   /** After a restore: the most voters that each cluster has had, by cluster ID. */
   readonly votersReached?: Readonly<Record<string, number>>;
+  /** The clusters that the stores have accepted, oldest first. */
+  readonly acceptedIds?: readonly string[];
   /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
   readonly unsigned?: readonly string[];
   readonly proof: {
@@ -255,7 +257,7 @@ function changeLogBreakOf(
 function historyOf(
   catalog: Catalog,
   lineage: string | undefined,
-): Pick<BackupInventory, 'successions' | 'head' | 'restored' | 'votersReached'> {
+): Pick<BackupInventory, 'successions' | 'head' | 'restored' | 'votersReached' | 'acceptedIds'> {
   const successions = successionsOf(catalog);
   const known = successions.length === 0 ? {} : { successions };
   const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
@@ -267,6 +269,7 @@ function historyOf(
     head: { id, clusterId, revision, raftTerm, time },
     ...(votersBefore === undefined ? {} : { restored: { clusterId, votersBefore } }),
     ...(votersBefore === undefined && successions.length === 0 ? {} : { votersReached: votersReached(catalog) }),
+    ...(catalog.generations.length === 0 ? {} : { acceptedIds: acceptedClusterIds(catalog) }),
   };
 }
 

@@ -100,6 +100,18 @@ export function votersReached({ backups, generations }: Pick<Catalog, 'backups' 
   return Object.fromEntries(own.map(({ clusterId, lineage }) => [clusterId, most(lineage)]));
 }
 
+/** Returns the cluster ID of each accepted generation, oldest first, and then those of later restores that have no backup yet. */
+export function acceptedClusterIds({
+  backups,
+  generations,
+  acceptances,
+}: Pick<Catalog, 'backups' | 'generations' | 'acceptances'>): string[] {
+  const accepted = generations.filter((each) => each.accepted && each.lineage !== IMPORTED_LINEAGE);
+  const newest = backups.findLast(({ manifest }) => manifest.lineage === accepted.at(-1)?.lineage);
+  const restores = acceptances.filter(({ kind, time }) => kind === 'restore' && (newest === undefined || Date.parse(time) > newest.timeMs));
+  return [...accepted, ...restores].flatMap(({ clusterId }) => clusterId ?? []);
+}
+
 /** Returns the lineages that precede this one, newest first, as manifests record them. */
 export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, lineage: string): string[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);

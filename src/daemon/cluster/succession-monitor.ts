@@ -132,9 +132,9 @@ export class SuccessionMonitor {
   }
 
   #knownFromStores({ clusterId }: ClusterView): Omit<AssessOptions, 'keyPrefix'> {
-    const { successions = [], restored, votersReached } = this.#context.postBackupTasks.stored.inventory ?? {};
+    const { successions = [], restored, votersReached, acceptedIds } = this.#context.postBackupTasks.stored.inventory ?? {};
     const votersBefore = restored?.clusterId === hex(clusterId) ? restored.votersBefore : undefined;
-    return { stored: mergeSuccessions([...this.#stored, ...successions]), votersBefore, votersReached };
+    return { stored: mergeSuccessions([...this.#stored, ...successions]), votersBefore, votersReached, acceptedIds };
   }
 
   /** If an assessment is running, one more follows it. */

@@ -18,7 +18,7 @@ import type { AdviceFacts } from './types.ts';
 /** The search for the newest data reads up to two WAL files of 64 MB each. */
 const NEWEST_DATA_TIMEOUT_MS = 20_000;
 
-type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'newestBackup' | 'unreachable'>;
+type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'unsearched' | 'newestBackup' | 'unreachable'>;
 
 /**
  * Combines facts that are already known. Only the way this host runs etcd still has to be detected.
@@ -64,7 +64,13 @@ export async function collectRecoveryFacts(
     () => undefined,
   );
   signal.throwIfAborted();
-  return newest?.best === undefined ? {} : { newest };
+  return newest?.best === undefined ? {} : { newest, unsearched: unsearchedText(cluster.backup.stores, catalog) };
+}
+
+function unsearchedText(stores: readonly string[], catalog: SourceSearch['catalog']): string | undefined {
+  if (stores.length === 0) return 'no store was specified; add --from or a configuration file';
+  const unlisted = catalog?.unreachable.map(({ store }) => store) ?? stores;
+  return unlisted.length === 0 ? undefined : `the backups in ${unlisted.join(', ')} were not listed`;
 }
 
 /** Returns the backup that advice names, if it may lead back to one. */

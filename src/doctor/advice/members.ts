@@ -188,7 +188,8 @@ export const foreignMemberSteps: Adviser = ({ subject, measured }, facts) => {
   if (member !== undefined) return replaceAfterLearners(member, measured, facts);
   return [
     {
-      title: `correct the configured endpoints, or stop the etcd that responds at ${subject ?? 'the address'}`,
+      title: `find out which cluster responds at ${subject ?? 'the address'}, and correct the configured endpoints`,
+      notes: ['that etcd may have the only copy of its data: save a snapshot before you change it'],
       why: measured,
       commands: [],
       decision: true,

@@ -3,6 +3,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import { describeSource } from '../../restore/candidates/rank.ts';
 import type { Step } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
@@ -10,12 +11,16 @@ import type { Adviser, AdviceFacts } from './types.ts';
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
+const MANUAL_NOTE = 'docs/restore.md has the steps';
 export const MANUAL_REASON = 'the plan also works on hosts without kubeadm or systemd';
 
-/** `recover` comes first where it may work. The plan works everywhere. */
-export function restoreSteps(facts: AdviceFacts): Step[] {
-  const { hasStore, newest, warden, host } = facts;
-  const notes = newest === undefined ? [] : [`the newest available data: ${newest.why}`];
+/**
+ * `recover` comes first where it may work. The plan works everywhere.
+ * @param where the host for `recover`, unless the facts name a survivor
+ */
+export function restoreSteps(facts: AdviceFacts, where = 'the host of one member'): Step[] {
+  const { hasStore, warden, host } = facts;
+  const notes = newestDataNotes(facts);
   const title = 'only if a majority of the members is permanently lost';
   const pods = host?.platform === 'statefulset' ? host.unit : undefined;
   const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
@@ -25,23 +30,33 @@ export function restoreSteps(facts: AdviceFacts): Step[] {
     decision: true,
     ...(hasStore
       ? { commands: [pods === undefined ? planner : planCommand(pods, planner)], answer: ANSWER, notes }
-      : { commands: [], notes: ['docs/restore.md has the steps'] }),
+      : { commands: [], notes: [...notes, MANUAL_NOTE] }),
   };
   const first =
-    pods === undefined ? mayRecover(host) && recoverStep(facts, notes) : recoverPodsStep(pods, `${title}: recover the cluster`, notes);
+    pods === undefined
+      ? mayRecover(host) && recoverStep(facts, notes, where)
+      : recoverPodsStep(pods, `${title}: recover the cluster`, notes);
   if (first === false) return [plan];
   const why = pods === undefined ? MANUAL_REASON : 'the plan needs etcd-warden only in the pods, but reads no volume';
   const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION';
   const isOutside = pods !== undefined && viaKubectlExec(pods, planner) === planner;
+  const planNotes = isOutside ? [image] : [];
   return [
     first,
     {
       ...plan,
       title: `${title}, as an alternative: restore the cluster manually`,
       why,
-      ...(hasStore && { notes: isOutside ? [image] : [] }),
+      notes: hasStore ? planNotes : [MANUAL_NOTE],
     },
   ];
+}
+
+/** Data is called the newest, or the only source, only if all stores were searched. */
+function newestDataNotes({ newest, unsearched }: AdviceFacts): string[] {
+  if (newest === undefined) return [];
+  if (unsearched === undefined || newest.best === undefined) return [`the newest available data: ${newest.why}`];
+  return [`the newest data that was found: ${describeSource(newest.best)}. A backup may be newer: ${unsearched}`];
 }
 
 /** @param unit `NAMESPACE/NAME`, whose namespace may be unknown */
@@ -58,7 +73,7 @@ export function recoverPodsStep(unit: string, title: string, notes: readonly str
 }
 
 /** `--lost` is never part of the command: with it, the operator states that those hosts are off. */
-function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly string[]): Step {
+function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly string[], where: string): Step {
   const voters = view === undefined ? [] : votersOf(view);
   const lost = voters
     .filter(({ reachable }) => !reachable)
@@ -71,7 +86,7 @@ function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly stri
   return {
     title: 'only if the members cannot be started: recover the cluster on one host',
     why: LAST_RESORT,
-    where: survivor === undefined ? 'the host of one member' : locationOf(survivor),
+    where: survivor === undefined ? where : locationOf(survivor),
     commands: [warden('recover')],
     answer: 'the data that it would use and what is lost, then a question. At the end, the command for each other host',
     notes: [

@@ -31,6 +31,8 @@ export interface AdviceFacts extends CommandBuilders {
   readonly recorded?: RecordedDifference | undefined;
   /** The sources from which the data could be recovered after quorum is lost. */
   readonly newest?: RankedSources | undefined;
+  /** Why `newest` does not cover all backups. */
+  readonly unsearched?: string | undefined;
   /** The ID of the backup that `--latest` means now. Undefined if the stores were not listed. */
   readonly newestBackup?: string | undefined;
   /** How etcd is run on the members' hosts, as far as it can be detected on this host. */

@@ -2,6 +2,7 @@
  * The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications
  * only select from its result. It uses no clock, disk or network.
  */
+import type { SuccessionState } from '../../succession/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupFacts } from '../backups/facts.ts';
@@ -27,7 +28,9 @@ export interface Assessment {
 export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
   const backups = facts.backups && assessBackups(facts.backups, nowMs);
   const observed = observedFindings(facts, backups?.findings ?? [], nowMs);
-  const findings = explained(observed, facts);
+  const { view, succession, causes = [] } = facts;
+  const all = [...causes, ...(succession?.findings ?? []), ...observed];
+  const findings = explainFindings(all, { view, state: succession?.state, causes });
   return {
     findings,
     unready: findings.filter(({ code }) => FINDINGS[code].unready === true),
@@ -58,9 +61,13 @@ function observedFindings({ view, monitoring, checked = [] }: ClusterFacts, ofBa
   return withDoctorRun(current, monitoring, view);
 }
 
+interface Explanations extends Pick<ClusterFacts, 'view'> {
+  readonly state: SuccessionState | undefined;
+  readonly causes: readonly Finding[];
+}
+
 /** A symptom gets the advice of its cause. While two clusters run, no advice may change the members. */
-function explained(observed: readonly Finding[], { view, succession, causes = [] }: ClusterFacts): Finding[] {
-  const symptoms = deferToCauses([...(succession?.findings ?? []), ...observed], causes);
-  const findings = [...causes, ...symptoms];
-  return view === undefined ? findings : deferToSuccession(findings, view, succession?.state);
+export function explainFindings(findings: readonly Finding[], { view, state, causes }: Explanations): Finding[] {
+  const deferred = deferToCauses(findings, causes);
+  return view === undefined ? deferred : deferToSuccession(deferred, view, state);
 }

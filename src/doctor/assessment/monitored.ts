@@ -6,9 +6,9 @@ import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { failureText } from '../backups/facts.ts';
-import { conditionsOf } from '../members/evaluate.ts';
-import { CUT_OFF, foreignMembers } from '../members/presence.ts';
-import { SICKNESS_CODES, sicknessOf } from '../members/sickness.ts';
+import { evaluateMembers } from '../members/evaluate.ts';
+import { CUT_OFF } from '../members/presence.ts';
+import { SICKNESS_CODES } from '../members/sickness.ts';
 import { DISK_CODES, diskFindings } from '../quota/disk.ts';
 import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
@@ -42,6 +42,9 @@ const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'no-spare-member',
   'member-unstarted',
 ]);
+
+/** No restart causes these. */
+const CONFIRMED_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([...SICKNESS_CODES, 'foreign-member']);
 
 export function monitoredFindings(
   { mode, maintenance, recording }: MonitoringFacts,
@@ -82,9 +85,8 @@ function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Fin
 
 function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {
   if (view === undefined) return [];
-  if (mode === 'confirmed') return [...sicknessOf(view), ...foreignMembers(view)];
-  const findings = conditionsOf(view).map(({ finding }) => finding);
-  return [...sicknessOf(view), ...findings.filter(({ code }) => IMMEDIATE_CODES.has(code))];
+  const isReported = ({ code }: Finding): boolean => CONFIRMED_CODES.has(code) || (mode === 'immediate' && IMMEDIATE_CODES.has(code));
+  return evaluateMembers(view).filter(isReported);
 }
 
 function alarmFindings({ signals, last, error, enabled }: MaintenanceFacts): Finding[] {

@@ -3,7 +3,7 @@ import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { votersOf } from '../../etcd/cluster/voters.ts';
-import { conditionsOf } from '../members/evaluate.ts';
+import { certainOf, conditionsOf } from '../members/evaluate.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { respondingText } from '../members/presence.ts';
 import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
@@ -30,7 +30,7 @@ export const members: Check = {
     const nowMs = context.now().getTime();
     const since = firstSeenOf(all, parseFirstSeen(state.learned.members?.value), nowMs);
     if (by === 'schedule') state.learned.members = { backup: '', value: since };
-    const shown = by === 'schedule' ? pastGracePeriod(all, since, nowMs) : all.filter(({ needsTime }) => needsTime !== true);
+    const shown = by === 'schedule' ? pastGracePeriod(all, since, nowMs) : certainOf(all);
     const findings = await Promise.all(
       shown.map(async ({ finding, settings, unchanged }): Promise<Finding> =>
         settings === undefined ? finding : { ...finding, steps: await planRollout(checkContext, [settings], unchanged) },

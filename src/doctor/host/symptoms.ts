@@ -12,10 +12,11 @@ export function deferToCauses(findings: readonly Finding[], causes: readonly Fin
   const remedy = `Fix the cause on this host: ${causes.map(({ measured }) => measured).join('; ')}.`;
   const isExplained = (name: string): boolean => causes.some(({ subject = '' }) => subject === name);
   return findings.map((finding) => {
+    if (causes.includes(finding)) return finding;
     const { code, subject = '' } = finding;
     // A closed peer port is found from both of its ends.
     const isSameSubject = (cause: Finding): boolean => cause.subject === subject || code === 'peer-port-unreachable';
-    const isRepeated = causes.some((cause) => cause !== finding && cause.code === code && isSameSubject(cause));
+    const isRepeated = causes.some((cause) => cause.code === code && isSameSubject(cause));
     const isSymptom = isRepeated || code === 'no-quorum' || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
     return isSymptom ? { ...finding, role: 'symptom', remedy, steps: causes.flatMap(({ steps = [] }) => steps) } : finding;
   });
@@ -52,7 +53,7 @@ export function withHost(
     const findings = view.members.length > 0 ? report.findings : report.findings.map((finding) => withPeerFacts(finding, host));
     const replaced = findings.find((finding) => !report.findings.includes(finding));
     const corrected = replaced === undefined ? report : reportOf(report.check, { measured: replaced.measured, findings });
-    return { ...corrected, findings: deferToCauses(findings, causes) };
+    return { ...corrected, findings };
   });
   const own = reportOf('host', { measured, findings: causes, gaps });
   return [causes.length === 0 ? own : { ...own, verdict: 'bad' }, ...others];

@@ -3,7 +3,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { Finding } from '../types.ts';
 import { clocks, lags, quotas, versions } from './differences.ts';
-import { nearLimits } from './next-restart.ts';
+import { nearLimits } from './file-limit.ts';
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import type { Condition, MembersObservation } from './types.ts';
 import { sickness } from './sickness.ts';
@@ -13,9 +13,15 @@ import { sickness } from './sickness.ts';
  * @param part any other known facts
  */
 export function evaluateMembers(view: ClusterView, part: Partial<Omit<MembersObservation, 'view'>> = {}): Finding[] {
-  return conditionsOf(view, part).flatMap(({ finding, needsTime }) => (needsTime === true ? [] : [finding]));
+  return certainOf(conditionsOf(view, part)).map(({ finding }) => finding);
 }
 
+/** Selects the conditions that a single probe proves. */
+export function certainOf(conditions: readonly Condition[]): Condition[] {
+  return conditions.filter(({ needsTime }) => needsTime !== true);
+}
+
+/** The only source of findings about the members of a probe. `doctor`, `status` and the daemon differ only in how long they wait. */
 export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObservation, 'view'>> = {}): Condition[] {
   const members = view.members.toSorted((a, b) => labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true }));
   const observation: MembersObservation = {

@@ -1,13 +1,10 @@
-/** Warns of settings that do no harm until etcd restarts, and of limits that a member will soon reach. Pure. */
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { hex } from '../../etcd/ids.ts';
+/** Warns of settings that do no harm until etcd restarts. Pure. */
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { configFileOf, isSet } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
-import type { Condition, MembersObservation } from './types.ts';
 
 export function restartHazards({ members }: Pick<LocalMembers, 'members'>): Finding[] {
   return members.flatMap(({ name, instance }): Finding[] => {
@@ -46,18 +43,4 @@ function forcedFinding(name: string, { label, next, effective, files = [], manif
     decision: true,
   };
   return { code: 'force-new-cluster-set', subject: name, measured: `force-new-cluster is set in ${source}`, steps: [step] };
-}
-
-/** etcd keeps this many file descriptors for itself, and accepts no client connection beyond the rest (embed/etcd.go). */
-const RESERVED_FILES = 150;
-const NEAR_FRACTION = 0.8;
-
-export function nearLimits({ view, samples }: MembersObservation): Condition[] {
-  return view.members.flatMap((member): Condition[] => {
-    const { openFiles = 0, maxFiles = Infinity } = samples.get(hex(member.id)) ?? {};
-    if (openFiles < NEAR_FRACTION * (maxFiles - RESERVED_FILES)) return [];
-    const subject = labelOf(member);
-    const measured = `${subject} has ${openFiles} open files and connections. With its limit of ${maxFiles}, it accepts ${maxFiles - RESERVED_FILES} client connections`;
-    return [{ key: `files ${hex(member.id)}`, graceMs: 0, finding: { code: 'file-limit-near', subject, measured } }];
-  });
 }

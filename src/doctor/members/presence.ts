@@ -179,7 +179,7 @@ export function strayConditions({ view }: MembersObservation): Condition[] {
       finding: {
         ...foreignMember(stray, view),
         ...(advertisedBy === undefined
-          ? { remedy: `No member advertises ${endpoint}: correct the configured endpoints, or stop the etcd that responds there.` }
+          ? { remedy: `No member advertises ${endpoint}: find out which cluster responds there, and correct the configured endpoints.` }
           : {
               ...remedyWithNote(
                 `${advertisedBy} was probably started as a new cluster.`,
@@ -207,11 +207,6 @@ export function deadEndpoints({ view }: MembersObservation): Condition[] {
       ),
     },
   }));
-}
-
-/** Reports members that belong to a different cluster, as far as a single probe can determine. */
-export function foreignMembers(view: ClusterView): Finding[] {
-  return view.strays.filter(({ removed }) => !removed).map((stray) => foreignMember(stray, view));
 }
 
 function foreignMember(stray: Stray, view: ClusterView): Finding {

@@ -11,8 +11,16 @@ import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
+import { disputeFinding, namesOf } from './dispute.ts';
+
+const SELECTION_CODES: ReadonlySet<Finding['code']> = new Set(['no-backup', 'generation-unaccepted', 'writes-left-behind'] as const);
 
 export function evaluateSuccession(state: SuccessionState, hasStore: boolean): Finding[] {
+  const { disputes = [] } = state;
+  return [...disputes.map(disputeFinding), ...recoveryFindings(state, hasStore)];
+}
+
+function recoveryFindings(state: SuccessionState, hasStore: boolean): Finding[] {
   const verdict = successionVerdictOf(state);
   if (verdict.kind === 'contested') return [contested(state, verdict.rivals, hasStore)];
   const losers = state.sides.filter(({ clusterId }) => clusterId !== verdict.winner);
@@ -27,14 +35,19 @@ export function evaluateSuccession(state: SuccessionState, hasStore: boolean): F
 export function deferToSuccession(findings: readonly Finding[], view: ClusterView, state: SuccessionState | undefined): Finding[] {
   if (state === undefined) return [...findings];
   const verdict = successionVerdictOf(state);
-  const isInDoubt = verdict.kind === 'contested' || verdict.winner !== state.clusterId;
+  const { disputes = [] } = state;
+  const reported = [...state.sides, ...disputes.map(({ rival }) => rival)];
+  const isInDoubt = disputes.length > 0 || verdict.kind === 'contested' || verdict.winner !== state.clusterId;
   return findings.flatMap((finding): Finding[] => {
     const { code, subject } = finding;
     const stray = view.strays.find(({ advertisedBy, endpoint }) => code === 'foreign-member' && (advertisedBy ?? endpoint) === subject);
     const isOtherCluster = stray !== undefined && stray.clusterId !== view.clusterId;
-    if (isOtherCluster && state.sides.some(({ clusterId }) => clusterId === hex(stray.clusterId))) return [];
+    if (isOtherCluster && reported.some(({ clusterId }) => clusterId === hex(stray.clusterId))) return [];
     if (FINDINGS[code].urgent === true) return [finding];
-    if (isInDoubt && (code in MEMBER_FINDINGS || code === 'members-disagree'))
+    const changesMembers = code in MEMBER_FINDINGS || code === 'members-disagree';
+    // These judge the host or the stores by the selected cluster. A first backup would even make it the accepted one.
+    const trustsSelection = finding.role !== undefined || SELECTION_CODES.has(code);
+    if ((isInDoubt && changesMembers) || (disputes.length > 0 && trustsSelection))
       return [
         {
           ...finding,
@@ -229,10 +242,6 @@ function writesText({ sides, records, stored }: SuccessionState, clusterId: stri
 
 function acceptCommand(clusterId: string): string {
   return command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
-}
-
-function namesOf({ members }: Side): string {
-  return members.map(({ name }) => name).join(', ');
 }
 
 function hostOf(endpoint: string): string {

@@ -21,7 +21,7 @@ import { hasLeader, isVoter, leaderOf, onlyLearnersNote } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { detectDivergence } from './divergence.ts';
+import { detectDivergence } from './divergence-probe.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 /** The member has just responded, so a slow response means that it is busy. */

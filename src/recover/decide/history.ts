@@ -7,7 +7,13 @@ import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
 const EMPTIED = 'may have started without their data';
 
 /** For a cluster with a quorum, which is no proof that all is well. */
-export function findEmptiedQuorum({ clusters: [current], own, reported, stored }: SituationFacts, host: HostFacts): Refusal | undefined {
+export function findEmptiedQuorum(situation: SituationFacts, host: HostFacts): Refusal | undefined {
+  const { clusters, own, displaced, reported, stored } = situation;
+  const [current] = clusters;
+  if (displaced !== undefined) {
+    const onDisk = `${host.dataDir} belongs to cluster ${displaced.clusterId}, at revision ${displaced.revision}`;
+    return keepOwnData(`a different cluster has a quorum at revision ${reported}, but ${onDisk}`, host);
+  }
   if (own !== undefined && own.revision > reported)
     return keepOwnData(
       `the cluster has a quorum, but only at revision ${reported}, and ${host.dataDir} is at revision ${own.revision}`,

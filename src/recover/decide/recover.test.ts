@@ -231,3 +231,9 @@ describe('the last steps of a recovery', () => {
     ['do not run again in another cluster', NONE, { ...healthy, journal: { ...owing, successor: 'a1' } }],
   ])('%s', check);
 });
+
+test('the data of a survivor is not replaced by a new cluster that lists its host', () => {
+  const displaced = { clusterId: 'e5', revision: 900n };
+  const decision = decideOn({ situation: { ...withQuorum, own: undefined, displaced }, health: 'down' });
+  expect(decision).toMatchObject(advising('--from-data-dir'));
+});

@@ -75,6 +75,8 @@ export interface SituationFacts extends Observation {
   readonly twins?: readonly OldMember[];
   /** Undefined if this host has no readable database of that cluster. */
   readonly own: DiskFacts | undefined;
+  /** Set if this host has the data of another cluster of several members, and the stores have not accepted the running one. */
+  readonly displaced?: { readonly clusterId: string; readonly revision: bigint } | undefined;
   /** The highest revision that a responding member reports. */
   readonly reported: bigint;
   /** The local member serves data that only its open files hold. */

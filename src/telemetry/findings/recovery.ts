@@ -32,6 +32,16 @@ export const RECOVERY_FINDINGS = {
       'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/recovery.md.',
     ),
   },
+  'cluster-disputed': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'two clusters run, and the one in use may be the wrong one',
+    why: 'Hosts that start without their data form a new cluster. It can have a quorum and most of the endpoints, while a member without a quorum has the real data.',
+    ...actWithNote(
+      'Stop or replace no member until you know which cluster has the real data.',
+      '`etcd-warden doctor` shows the evidence and the next steps: docs/troubleshooting.md.',
+    ),
+  },
   'fewer-voters': {
     verdict: 'warn',
     title: 'the cluster has fewer voters than before its restore',

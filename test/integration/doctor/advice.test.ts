@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { variants } from '../../../tools/programs.ts';
 import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts';
 import { hostOff } from '../../support/advice/disasters/host-off.ts';
+import { majorityEmptied } from '../../support/advice/disasters/majority-emptied.ts';
 import { majorityGone } from '../../support/advice/disasters/majority-gone.ts';
 import { memberDown } from '../../support/advice/disasters/member-down.ts';
 import { foreignData } from '../../support/advice/disasters/foreign-data.ts';
@@ -14,7 +15,7 @@ const SEED = 3;
 
 for (const disasters of variants(
   [[fullOfHistory, hostOff], [majorityGone]],
-  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff]],
+  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff], [majorityEmptied]],
 ))
   test.concurrent(`the printed commands help if ${disasters.map(({ name }) => name).join(', and ')}`, async () => {
     const { violations, entries } = await runScenario(disasters, seeded(SEED));

@@ -108,11 +108,7 @@ export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, 
     writeFileSync(path, bytes);
     await startBroken(member);
   },
-  'it was started as a new cluster': async (member, cluster) => {
-    await member.kill('SIGKILL');
-    rmSync(member.dataDir, { recursive: true });
-    await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: `${member.name}=${member.peer}` }) });
-  },
+  'it was started as a new cluster': (member, cluster) => startAsNewCluster([member], cluster),
   'it was restored alone from a backup': async (member, cluster, directory) => {
     const file = join(directory, 'alone.db');
     await cluster.etcdctl(['snapshot', 'save', file], { endpoints: [(await cluster.leader()).direct] });
@@ -255,4 +251,14 @@ export async function runReplacement(
   } finally {
     await task.close();
   }
+}
+
+/** Deletes the data of these members, and starts them as one new cluster. */
+export async function startAsNewCluster(members: readonly Member[], cluster: Cluster): Promise<void> {
+  for (const member of members) {
+    if (member.running()) await member.kill('SIGKILL');
+    rmSync(member.dataDir, { recursive: true, force: true });
+  }
+  const flags = joinFlags(cluster, { ETCD_INITIAL_CLUSTER: members.map(({ name, peer }) => `${name}=${peer}`).join(',') });
+  await Promise.all(members.map((member) => member.restart({ flags })));
 }

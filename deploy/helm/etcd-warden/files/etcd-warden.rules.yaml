@@ -658,6 +658,15 @@ groups:
           summary: '{{ $labels.cluster }}: a recovery is contested: two clusters have a claim'
           description: 'A recovery is contested: two clusters have a claim. The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.'
           runbook: docs/findings.md#recovery-contested
+      - alert: EtcdDoctorClusterDisputed
+        expr: max by (cluster) (etcd_warden_finding{code="cluster-disputed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: two clusters run, and the one in use may be the wrong one'
+          description: Two clusters run, and the one in use may be the wrong one. Hosts that start without their data form a new cluster. It can have a quorum and most of the endpoints, while a member without a quorum has the real data.
+          runbook: docs/findings.md#cluster-disputed
       - alert: EtcdDoctorFewerVoters
         expr: max by (cluster) (etcd_warden_finding{code="fewer-voters"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

@@ -7,6 +7,7 @@ import { fullOfHistory } from './full-of-history.ts';
 import { fullOfKeys } from './full-of-keys.ts';
 import { hostOff } from './host-off.ts';
 import { learnerEndpoint } from './learner-endpoint.ts';
+import { majorityEmptied } from './majority-emptied.ts';
 import { majorityGone } from './majority-gone.ts';
 import { memberDown } from './member-down.ts';
 import { memberHung } from './member-hung.ts';
@@ -32,4 +33,5 @@ export const DISASTERS: readonly Disaster[] = [
   hostOff,
   quorumLost,
   majorityGone,
+  majorityEmptied,
 ];
