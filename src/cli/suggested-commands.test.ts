@@ -25,6 +25,11 @@ test.each([
   expect(withFlags(printed, flagsOf({ ...FILELESS, options: {} }))).toBe(printed);
 });
 
+test('a suggested recovery keeps the StatefulSet and the base image', () => {
+  const flagsFor = flagsOf({ ...FILELESS, options: { statefulset: 'shop/etcd', baseImage: 'mirror/debian' } });
+  expect(flagsFor('recover')).toEqual(['--statefulset', 'shop/etcd', '--base-image', 'mirror/debian']);
+});
+
 test('a suggested command names the configuration file and the cluster, even if environment variables selected them', () => {
   const clusters = { a: undefined, b: undefined } as unknown as CurrentCommand['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, options: {}, config: { file: '/srv/warden.yaml', clusters, stores: {} }, cluster: 'b' });

@@ -8,6 +8,7 @@ import type { Config } from '../config/types.ts';
 import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
 import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
 import { quote } from '../util/quote.ts';
+import { flagOf } from './options.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
 
@@ -23,7 +24,7 @@ const ETCDCTL = 'etcdctl';
 /** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
 const ETCDCTL_AS_ROOT = 'etcdctl as root';
 const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
-const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'base-image', 'credentials', 'owner'];
+const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'baseImage', 'credentials', 'owner'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
 const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 
@@ -50,7 +51,7 @@ export function flagsOf({ options, config, cluster, directory }: CurrentCommand)
   };
   const given = (scope: 'call' | 'store' | 'cluster', names?: readonly string[]): string[] =>
     givenFlags(own, scope, names, { directory, stores });
-  const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${name}`, options[name]] : []);
+  const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
   const selected = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
   return (commandName) => {
     if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
