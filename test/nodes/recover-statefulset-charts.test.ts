@@ -28,6 +28,7 @@ beforeAll(async () => {
       image: ETCD_IMAGE,
       securityContext: {},
       resources: { requests: { cpu: `${cores * 550}m` } },
+      lifecycle: { preStop: { exec: { command: ['start-etcd', 'stop'] } } },
       readinessProbe: { tcpSocket: { port: 2379 }, periodSeconds: 1, successThreshold: 2 },
     },
     env: { ETCD_QUOTA_BACKEND_BYTES: String(2 * 2 ** 20) },
