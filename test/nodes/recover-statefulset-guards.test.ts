@@ -113,18 +113,28 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
     expect(await paused()).toBe('true,true');
     // The lock of a killed run expires.
     await kubectl(`patch configmap etcd-recover -p '{"data":{"holder":"elsewhere"}}'`);
-    expect(await pods.recover(args, PARTIAL)).toContain('RECOVERED');
+    const output = await pods.recover(args, { ...PARTIAL, transcript: 'statefulset-guards' });
+    expect(output).toContain('RECOVERED');
+    expect(await pods.readExported(output, 'emptied')).toBe('1');
     expect(await paused()).toBe(',false');
     expect([await pods.keys('first', 'etcd-0'), await pods.keys('emptied', 'etcd-0')]).toEqual([['first'], []]);
   });
 
-  test('a volume that has missed the recovery joins the new cluster', async () => {
+  test('a volume that has missed the recovery joins the new cluster, and its writes can be saved', async () => {
     await pods.stopAll();
     await pods.inVolume('etcd-1', 'mv data data.new && mv data.before-restore-*[0-9]Z data');
     await kubectl('scale statefulset etcd --replicas=3');
     await until(() => cluster.workstation.succeeds(`${pods.kubectl} exec etcd-0 -- etcdctl get first`), 'they have no quorum', WAIT);
-    expect(await pods.recover(WITH_IMAGE)).toContain('REPAIRED: etcd-1 was replaced');
+    const output = await pods.recover(WITH_IMAGE, { transcript: 'statefulset-guards' });
+    expect(output).toContain('REPAIRED: etcd-1 was replaced');
+    expect(await pods.readExported(output, 'emptied')).toBe('1');
     expect(await pods.keys('first', 'etcd-1')).toEqual(['first']);
+  });
+
+  test('the data directory of a running member is not exported, and the error lists what can be', async () => {
+    const args = [...WITH_IMAGE, '--export', '/tmp/live.db', '--from-data-dir', 'data-etcd-1:/bitnami/etcd/data'];
+    expect(await pods.recover(args, { code: 10 })).toMatch(/has no data that was moved aside.* it has .*data\.replaced-/);
+    expect(await cluster.workstation.succeeds('ls /tmp/live.db*')).toBe(false);
   });
 
   test('an undo needs no store, and says that the old cluster had no quorum', async () => {

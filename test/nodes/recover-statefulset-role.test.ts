@@ -40,7 +40,7 @@ test("the Role is enough for a rebuild in the base image, whose screen warns of 
   expect(await pods.keys('last')).toEqual(['last']);
 });
 
-test('a salvage leaves its older versions on the PVC, while an Application in any namespace is paused', async () => {
+test('a salvage prints a command that fetches its older versions, while an Application in any namespace is paused', async () => {
   const status = { resources: [{ kind: 'StatefulSet', namespace: 'role', name: 'etcd' }] };
   await cluster.apply({ apiVersion: 'argoproj.io/v1', kind: 'Application', metadata: { name: 'shop', namespace: 'default' }, status });
   await cluster.paste('kubectl create clusterrolebinding operator --clusterrole=etcd-warden-recover --serviceaccount=role:default');
@@ -51,6 +51,5 @@ test('a salvage leaves its older versions on the PVC, while an Application in an
 
   const output = await pods.recover([...FROM_FIRST, '--salvage'], PARTIAL);
   expect(output).toContain('paused Argo CD (applications default/shop)');
-  const file = /etcd-warden get \/bitnami\/etcd\/(older-versions-\S+)/.exec(output)?.[1];
-  expect(await pods.inVolume('etcd-0', `grep -ac old-55- ${file}`)).toBe('1\n');
+  expect(await pods.readExported(output.slice(output.indexOf('the snapshot of older versions')), 'key-55')).toMatch(/^old-55-/);
 });

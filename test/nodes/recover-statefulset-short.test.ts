@@ -19,10 +19,10 @@ test('with two volumes emptied, a recovery that is killed and resumed gives ever
   for (const member of MEMBERS) expect(await pods.keys('unsaved', member)).toEqual(['unsaved']);
 });
 
-test('--undo names the keys that it gives up, and keeps the members without old data stopped', async () => {
-  await pods.etcdctl('put later 1');
+test('an --undo that is killed and resumed names the keys that it gives up, and prints a command that saves them', async () => {
+  await pods.etcdctl('put later precious');
+  await pods.recover(['--undo'], { crashAt: 'recover-undo-restore', transcript: 'statefulset-short' });
   const output = await pods.recover(['--undo'], { transcript: 'statefulset-short' });
   expect(output).toMatch(/ lost clients have written 1 key.*: later .*data-etcd-0 has no old data.*withdrew the succession.*UNDONE/);
-  const kept = /data-etcd-0 has no old data.*? the new data is in \/var\/lib\/etcd\/([^;]+);/.exec(output)?.[1];
-  expect(await pods.inVolume('etcd-0', `ls ${kept}/snap`)).toContain('db');
+  expect(await pods.readExported(output, 'later')).toBe('precious');
 });

@@ -70,7 +70,9 @@ describe.each(Object.entries(CHARTS))('recover --statefulset with %s', { concurr
       // A write after the start must survive all later runs.
       if (step === 'check') await pods.etcdctl('put later 1');
     }
-    expect(await pods.recover(['--latest'])).toMatch(/Continue the recovery .*RECOVERED/);
+    const output = await pods.recover(['--latest']);
+    expect(output).toMatch(/Continue the recovery .*RECOVERED/);
+    expect(await pods.readExported(output, 'mistake')).toBe('1');
     expect([await pods.keys('mistake'), await pods.keys('first'), await pods.keys('later')]).toEqual([[], ['first'], ['later']]);
     expect(await field('pvc', '.items[*].metadata.uid')).toBe(claims);
     expect(await field('statefulset/etcd', '.spec.persistentVolumeClaimRetentionPolicy.whenScaled')).toBe('Delete');

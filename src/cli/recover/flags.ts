@@ -47,6 +47,7 @@ export const RECOVER_FLAGS = [
   ['--manifest <file>', 'an etcd StatefulSet, whose plan is printed as by `restore --plan`', 'repeatable'],
   ['--image <image>', 'etcd-warden image that works on the volumes (default: that of an etcd-warden container in the namespace)'],
   ['--base-image <image>', "image with a shell and glibc into which this program is sent, if etcd's own image cannot run it"],
+  ['--export <file>', 'only save data that was moved aside as a snapshot on this host; name it with --from-data-dir PVC:PATH'],
   ['--credentials <secret>', 'name of the Secret that holds the store credentials'],
   'New database:',
   ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision, for Kubernetes)'],

@@ -25,7 +25,8 @@ export async function recover(invocation: RecoverInvocation): Promise<CommandRes
   if (process.env[HELPER_VARIABLE] === '1') return (await import('./statefulset/helper.ts')).serve(invocation);
   refuseMixedModes(invocation);
   if (options.statefulset !== undefined) return (await import('./statefulset/recover.ts')).recoverStatefulSet(invocation);
-  if (options.context !== undefined) throw usageError('--context also needs --statefulset');
+  const forPods = firstGiven(options, ['context', 'export']);
+  if (forPods !== undefined) throw usageError(`${forPods} also needs --statefulset`);
   const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
   if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
     return printPlan(invocation, `the platform is ${options.manifest === undefined ? platform : 'a StatefulSet'}`);

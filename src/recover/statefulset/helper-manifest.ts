@@ -34,6 +34,8 @@ export interface HelperParts extends Placement {
   readonly image: HelperImage;
   /** Undefined for a pod without a volume. */
   readonly member: PodMember | undefined;
+  /** The value of `kubernetes.io/arch` on the nodes that can run the program. Undefined if all can. */
+  readonly architecture: string | undefined;
   /** It requests the resources of a restore Job. Otherwise it requests none, so that it fits next to etcd on a full node. */
   readonly reservesResources: boolean;
 }
@@ -124,7 +126,7 @@ export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonOb
     metadata: { ...metadata, name, labels },
     spec: {
       ...spec,
-      ...(node === undefined ? placementOf(input, member !== undefined) : { nodeName: node }),
+      ...(node === undefined ? placementOf(input, parts) : { nodeName: node }),
       // With etcd's priority, even a dry run could evict other pods.
       priorityClassName: null,
       imagePullSecrets: [...new Map(pullSecrets.map((each) => [partOf(each, 'name'), each])).values()],
@@ -154,11 +156,20 @@ function copyEtcdCommandOf({ sh, cp }: LentTools): string[] {
   return [...sh, '-c', `PATH=$PATH:/usr/local/bin; ${REPORT_USER}; ${copy} || true`];
 }
 
+/** It is only preferred: a pod on another node reports the cause, but one that is never scheduled would look like a lost volume. */
+function withArchitecture(nodeAffinity: Json, architecture: string | undefined): Json {
+  if (architecture === undefined) return nodeAffinity;
+  const field = 'preferredDuringSchedulingIgnoredDuringExecution';
+  const preference = { matchExpressions: [{ key: 'kubernetes.io/arch', operator: 'In', values: [architecture] }] };
+  const terms = [...listOf(partOf(nodeAffinity, field)), { weight: 100, preference }];
+  return { ...(isObject(nodeAffinity) && nodeAffinity), [field]: terms };
+}
+
 /** A new volume is created where its first pod runs. The helpers therefore spread as the etcd pods would. */
-function placementOf({ set }: HelperInput, hasVolume: boolean): JsonObject {
+function placementOf({ set }: HelperInput, { member, architecture }: HelperParts): JsonObject {
   const { nodeSelector = null, affinity, topologySpreadConstraints } = set.podSpec;
-  const nodeAffinity = partOf(affinity, 'nodeAffinity') ?? null;
-  if (!hasVolume) return { nodeSelector, affinity: { nodeAffinity } };
+  const nodeAffinity = withArchitecture(partOf(affinity, 'nodeAffinity') ?? null, architecture);
+  if (member === undefined) return { nodeSelector, affinity: { nodeAffinity } };
   const amongHelpers = (value: Json | undefined = null): Json => {
     if (Array.isArray(value)) return listOf(value).map(amongHelpers);
     if (!isObject(value)) return value;

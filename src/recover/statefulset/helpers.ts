@@ -1,5 +1,5 @@
 /** Keeps the helper pods of a recovery, each in the first image that can run this program, and runs tasks in them. */
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
 import type { JobContext } from '../../context.ts';
@@ -15,8 +15,16 @@ import { Refusal } from '../decide/refusal.ts';
 import { assumedOwnerOf, HELPER_LABEL, type HelperImage, type HelperInput, type Placement, runsAsImageUser } from './helper-manifest.ts';
 import { startHelperPod, UnfitImage } from './helper-pod.ts';
 import { recreatePod } from './pods.ts';
-import { DEFAULT_BASE_IMAGE, ProgramSender } from './program.ts';
-import { HELPER_DIRECTORY, type HelpedMember, PROTOCOL, type TaskEvent, type TaskRequest, type Transfer } from './protocol.ts';
+import { DEFAULT_BASE_IMAGE, NODE_ARCHITECTURE, ProgramSender, THIS_PROGRAM } from './program.ts';
+import {
+  HELPER_DIRECTORY,
+  type HelpedMember,
+  type PodFile,
+  PROTOCOL,
+  type TaskEvent,
+  type TaskRequest,
+  type Transfer,
+} from './protocol.ts';
 import type { TASKS } from './tasks.ts';
 
 type Tasks = typeof TASKS;
@@ -51,7 +59,7 @@ export class Helpers {
   readonly #settings: HelperSettings;
   readonly #context: Pick<JobContext, 'signal' | 'progress'>;
   readonly #filesSecret: string;
-  readonly #sender = new ProgramSender();
+  readonly #sender = new ProgramSender(THIS_PROGRAM, HELPER_DIRECTORY);
   /** By member: the helper, and the name of the pod that was last created for it. */
   readonly #started = new Map<string, Promise<RunningPod>>();
   readonly #names = new Map<string, string>();
@@ -157,6 +165,32 @@ export class Helpers {
     if (failure !== undefined) throw failure;
   }
 
+  /** @throws WardenError if the bytes that were written are not those of the file */
+  async fetchFile(from: Helper, file: PodFile, write: (block: Buffer) => Promise<void>): Promise<void> {
+    const { signal, progress } = this.#context;
+    const transfer: Transfer = { send: file.path };
+    const { child, failure } = this.#execRecover(from, [JSON.stringify(transfer)], signal);
+    const hash = createHash('sha256');
+    let bytes = 0;
+    try {
+      for await (const block of child.stdout as AsyncIterable<Buffer>) {
+        await write(block);
+        hash.update(block);
+        bytes += block.length;
+        progress({ step: 'copy', message: 'fetching the snapshot', bytes, totalBytes: file.bytes });
+        if (bytes >= file.bytes) break;
+      }
+    } finally {
+      child.kill();
+    }
+    signal.throwIfAborted();
+    if (hash.digest('hex') === file.sha256) return;
+    const reason = bytes < file.bytes ? (await failure)?.message : undefined;
+    throw new WardenError('failed', `the snapshot did not arrive intact from ${from.pod}: ${reason ?? 'its SHA-256 differs'}`, {
+      hint: 'run the same command again',
+    });
+  }
+
   get #firstMember(): PodMember {
     return this.#settings.input.members[0]!;
   }
@@ -230,12 +264,13 @@ export class Helpers {
   async #createAsEtcdUser(image: HelperImage, member: PodMember | undefined, placement: Placement): Promise<string> {
     const { signal } = this.#context;
     const key = member?.name ?? SPARE;
+    const architecture = image.kind === 'own' ? undefined : NODE_ARCHITECTURE;
     let input = { ...this.#settings.input, filesSecret: this.#filesSecret };
     for (;;) {
       await this.#deletePods([key], signal);
       const name = newNameFor(member?.pod.name ?? input.set.name);
       this.#names.set(key, name);
-      const owner = await startHelperPod(this.#kubectl, input, { ...placement, name, image, member }, signal);
+      const owner = await startHelperPod(this.#kubectl, input, { ...placement, name, image, member, architecture }, signal);
       const isOtherUser = runsAsImageUser(input) && owner !== undefined && !isDeepStrictEqual(owner, assumedOwnerOf(input));
       if (!isOtherUser) return name;
       input = { ...input, owner };

@@ -9,6 +9,7 @@ import { asError, WardenError } from '../../errors.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../kubernetes/types.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { omissionsOf } from '../../restore/loss/source.ts';
 import { wait } from '../../util/waiting.ts';
@@ -40,6 +41,10 @@ export interface PodJournal extends PastPodRun, BuiltCluster {
   restoreRecord?: RestoreRecord;
   database?: BuiltDatabase;
   ownKeyCount?: number;
+  /** By member: where its old data is, or after an undo its new data. */
+  setAside?: Readonly<Record<string, DataPaths | undefined>>;
+  /** The snapshots that a salvage has left on the builder's volume. */
+  olderVersions?: readonly string[];
   /** The PersistentVolumes of lost members, which were released but not deleted. */
   retained: readonly string[];
 }

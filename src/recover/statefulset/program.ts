@@ -1,26 +1,42 @@
 /** Sends this program into a helper pod whose image lacks it. That needs a shell, coreutils and gzip there. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readdir, readFile, realpath } from 'node:fs/promises';
+import { readFile, realpath } from 'node:fs/promises';
 import { machine } from 'node:os';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { isSea } from 'node:sea';
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { WardenError } from '../../errors.ts';
-import { exists } from '../../local-data/files.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { refused } from '../../restore-build/errors.ts';
 import { UnfitImage } from './helper-pod.ts';
-import { HELPER_DIRECTORY } from './protocol.ts';
+import { listInstalledFiles } from './installation.ts';
 
 /** The single executable needs only glibc and libstdc++. With Node in the image, the npm package runs on any architecture. */
 export const DEFAULT_BASE_IMAGE = isSea() ? 'docker.io/library/debian:13-slim' : 'docker.io/library/node:24-slim';
 
-const EXECUTABLE = `${HELPER_DIRECTORY}/executable`;
-const PACKAGE = `${HELPER_DIRECTORY}/package`;
+/** The label `kubernetes.io/arch` of the nodes on which the single executable runs. */
+export const NODE_ARCHITECTURE = isSea() ? process.arch.replace('x64', 'amd64') : undefined;
+
+export interface Program {
+  /** The single executable, or Node. */
+  readonly executable: string;
+  /** The path of `bin/etcd-warden`, or of a link to it. Undefined for the single executable. */
+  readonly script: string | undefined;
+  readonly platform: string;
+  /** As `uname -m` prints it. */
+  readonly architecture: string;
+}
+
+export const THIS_PROGRAM: Program = {
+  executable: process.execPath,
+  script: isSea() ? undefined : process.argv[1],
+  platform: process.platform,
+  architecture: machine(),
+};
 
 const PROBE = `for tool in uname head wc gzip sha256sum chmod rm; do command -v $tool >/dev/null || { echo "it has no $tool" >&2; exit 1; }; done
   uname -m; command -v node || true`;
@@ -37,11 +53,14 @@ const RECEIVE = `set -e; : >"$1.gz"; size=0; idle=0
   done
   gzip -d <"$1.gz" >"$1"; rm "$1.gz"; chmod 755 "$1"; sha256sum <"$1"`;
 
-const UNPACK = `for (const [name, content] of JSON.parse(fs.readFileSync(process.argv[1] + '.json'))) {
+/** Each line of the archive is one file. */
+const UNPACK = `const archive = process.argv[1] + '.jsonl';
+  readline.createInterface(fs.createReadStream(archive)).on('line', (line) => {
+    const [name, content] = JSON.parse(line);
     const file = path.join(process.argv[1], name);
     fs.mkdirSync(path.dirname(file), { recursive: true });
     fs.writeFileSync(file, content, 'base64');
-  }`;
+  }).on('close', () => fs.rmSync(archive));`;
 
 /** Starts a command in the pod. */
 export type Exec = (argv: readonly string[]) => ReturnType<Kubectl['spawn']>;
@@ -53,53 +72,56 @@ interface Payload {
 
 /** Compresses each part once, for all pods. */
 export class ProgramSender {
+  readonly #program: Program;
+  readonly #directory: string;
   #executable: Promise<Payload> | undefined;
   #package: Promise<Payload> | undefined;
+
+  /** @param directory where the pods store it */
+  constructor(program: Program, directory: string) {
+    this.#program = program;
+    this.#directory = directory;
+  }
 
   /**
    * @returns the command that starts etcd-warden in the pod
    * @throws UnfitImage, or WardenError `refused` if no image would help
    */
   async send(exec: Exec): Promise<string[]> {
+    const { script } = this.#program;
     const [architecture = '', node] = (await tryInImage(exec, ['sh', '-c', PROBE])).trim().split('\n');
-    if (isSea()) return [await this.#sendExecutable(exec, architecture)];
-    this.#package ??= packPackage();
-    await sendFile(exec, `${PACKAGE}.json`, await this.#package);
+    if (script === undefined) return [await this.#sendExecutable(exec, architecture)];
+
     const runtime = node ?? (await this.#sendExecutable(exec, architecture));
-    await tryInImage(exec, [runtime, '-e', UNPACK, PACKAGE]);
-    return [runtime, `${PACKAGE}/bin/etcd-warden`];
+    const root = join(await realpath(script), '../..');
+    const target = `${this.#directory}/package`;
+    this.#package ??= compress(Readable.from(readArchive(root)));
+    await sendFile(exec, `${target}.jsonl`, await this.#package);
+    await tryInImage(exec, [runtime, '-e', UNPACK, target]);
+    return [runtime, join(target, root, 'bin/etcd-warden')];
   }
 
-  async #sendExecutable(exec: Exec, architecture: string): Promise<string> {
-    if (process.platform !== 'linux' || architecture !== machine()) {
-      const mismatch = `the node runs Linux on ${architecture}, and this program is built for ${process.platform} on ${machine()}`;
-      if (!isSea()) throw new UnfitImage(mismatch);
+  async #sendExecutable(exec: Exec, nodeArchitecture: string): Promise<string> {
+    const { executable, script, platform, architecture } = this.#program;
+    if (platform !== 'linux' || architecture !== nodeArchitecture) {
+      const mismatch = `the node runs Linux on ${nodeArchitecture}, and this program is built for ${platform} on ${architecture}`;
+      // An image with its own Node still runs the scripts.
+      if (script !== undefined) throw new UnfitImage(mismatch);
       throw refused(
         mismatch,
-        `use the npm package of etcd-warden, run this on a host with ${architecture}, or name an image of it with --image`,
+        `use the npm package of etcd-warden, run this on a host with ${nodeArchitecture}, or name an image of it with --image`,
       );
     }
-    this.#executable ??= compress(createReadStream(process.execPath));
-    await sendFile(exec, EXECUTABLE, await this.#executable);
-    return EXECUTABLE;
+    const target = `${this.#directory}/executable`;
+    this.#executable ??= compress(createReadStream(executable));
+    await sendFile(exec, target, await this.#executable);
+    return target;
   }
 }
 
-async function packPackage(): Promise<Payload> {
-  const root = join(await realpath(process.argv[1] ?? '.'), '../..');
-  const isBundled = (await exists(join(root, 'dist'))) && !(await exists(join(root, 'src')));
-  if (!isBundled)
-    throw refused(
-      'this etcd-warden runs from its source, which cannot be sent into the helper pods',
-      'use the single executable or the npm package, which `npm run package` builds, or name an image with --image',
-    );
-  const files: [name: string, content: string][] = [];
-  for (const directory of ['bin', 'dist'])
-    for (const entry of await readdir(join(root, directory), { recursive: true, withFileTypes: true })) {
-      const path = join(entry.parentPath, entry.name);
-      if (entry.isFile() && !path.endsWith('.map')) files.push([relative(root, path), await readFile(path, 'base64')]);
-    }
-  return compress(Readable.from(Buffer.from(JSON.stringify(files))));
+/** The files keep their whole paths, so Node finds each dependency where it does on this host. */
+async function* readArchive(root: string): AsyncGenerator<string> {
+  for (const path of await listInstalledFiles(root)) yield `${JSON.stringify([path, await readFile(path, 'base64')])}\n`;
 }
 
 async function compress(source: Readable): Promise<Payload> {

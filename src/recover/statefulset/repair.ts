@@ -1,9 +1,12 @@
 /** Replaces the member of one pod, in a cluster that has a quorum. As on a host, the cluster keeps the progress. */
 import { errorDetails, WardenError } from '../../errors.ts';
 import { partOf } from '../../kubernetes/manifest-draft.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
+import { isOnReadableDisk } from '../decide/pods/loss.ts';
 import { needsNewPvc } from '../decide/pods/volumes.ts';
+import type { AbandonedData } from './export.ts';
 import { examinedOf, openHelper, readVerdictInput } from './plan.ts';
 import { conditionOf, type ExaminedPod, type PodState, readPodStates } from './pod-state.ts';
 import { createClaims, poll, recreatePod, releaseClaims, retainVolumes } from './pods.ts';
@@ -13,7 +16,12 @@ import { whileStarting } from './start-watch.ts';
 const SCHEDULING_TIMEOUT_MS = 5 * 60_000;
 const CONTINUE = 'run the same command again to continue';
 
-export interface Repaired extends ProcedureOutcome {
+interface Replaced extends ProcedureOutcome {
+  /** Where the old data is, if it can be read. */
+  readonly setAside: DataPaths | undefined;
+}
+
+export interface Repaired extends Replaced {
   /** The PersistentVolumes of a lost member, which were released but not deleted. */
   readonly retained: readonly string[];
 }
@@ -30,6 +38,14 @@ export async function repairPod(session: Session, pod: ExaminedPod, pods: readon
   return repaired;
 }
 
+/** @param isResumed an earlier run may have moved the data, which the account of this one then lacks */
+export function abandonedByRepair({ setAside }: Repaired, claim: string, loss: LossAccount, isResumed: boolean): AbandonedData[] {
+  const writes = loss.givenUp.find(isOnReadableDisk);
+  const mayHaveWrites = writes !== undefined || isResumed;
+  if (setAside === undefined || !mayHaveWrites) return [];
+  return [{ ...setAside, claim, certainty: writes?.certainty ?? 'unknown' }];
+}
+
 async function replaceOnUsableVolume(
   session: Session,
   given: ExaminedPod,
@@ -43,19 +59,21 @@ async function replaceOnUsableVolume(
   return { ...(await replace(session, pod, current, loss)), retained };
 }
 
-async function replace(session: Session, pod: ExaminedPod, pods: readonly ExaminedPod[], loss: LossAccount): Promise<ProcedureOutcome> {
+async function replace(session: Session, pod: ExaminedPod, pods: readonly ExaminedPod[], loss: LossAccount): Promise<Replaced> {
   const { kubectl, set, helpers, signal } = session;
   // The rules are checked again, on the volume that the pod has now.
   const input = await readVerdictInput(session, pod, pods, []);
-  const started = await helpers.run(await openHelper(session, pod), 'startReplace', { ...input, loss });
-  if (started.isFinished) return { steps: started.steps, warnings: started.warnings };
+  const helper = await openHelper(session, pod);
+  const started = await helpers.run(helper, 'startReplace', { ...input, loss });
+  const setAside = await helpers.run(helper, 'locateReplacedData', {});
+  if (started.isFinished) return { steps: started.steps, warnings: started.warnings, setAside };
 
   await helpers.close([pod]);
   // A new pod has no restart backoff. But the hook of some charts would remove the new member.
   if (partOf(set.container, 'lifecycle', 'preStop') === undefined) await recreatePod(kubectl, pod.member, signal);
   const spare = await helpers.spare(pod.member);
   const rest = await whileStarting(session, [pod.member], (watched) => helpers.run(spare, 'finishReplace', loss, watched));
-  return { steps: [...started.steps, ...rest.steps], warnings: rest.warnings };
+  return { steps: [...started.steps, ...rest.steps], warnings: rest.warnings, setAside };
 }
 
 /** @returns the PersistentVolumes that are kept */

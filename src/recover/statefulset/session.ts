@@ -33,7 +33,8 @@ export interface SessionRequest {
   readonly namespace: string | undefined;
   readonly name: string;
   readonly command: SetCommand;
-  readonly isDryRun: boolean;
+  /** It changes neither data nor the StatefulSet, and so needs no lock. */
+  readonly isReadOnly: boolean;
   /** The value of `--timeout`. */
   readonly timeoutMs: number | undefined;
   /** The width of the terminal, for the tables that a helper pod renders. */
@@ -58,7 +59,7 @@ export interface Session extends Context, Pick<SessionRequest, 'command' | 'time
 }
 
 export async function withSession<T>(request: SessionRequest, context: Context, work: (session: Session) => Promise<T>): Promise<T> {
-  const { name, isDryRun } = request;
+  const { name, isReadOnly } = request;
   context.progress({ step: 'look', message: `reading the StatefulSet ${name}` });
   const kubectl = await Kubectl.open(request.kubeContext, request.namespace, context.signal);
   await requirePermissions(kubectl, PERMISSIONS, context.signal);
@@ -66,10 +67,10 @@ export async function withSession<T>(request: SessionRequest, context: Context, 
   const store = new JournalStore(kubectl, name, AbortSignal.any([context.signal, ended.signal]));
   const cleanUps = [(late: AbortSignal) => store.unlock(late)];
   try {
-    if (!isDryRun) await store.lock(context.progress);
+    if (!isReadOnly) await store.lock(context.progress);
     const session = await readSession(request, kubectl, store, { ...context, signal: store.signal });
     const { helpers } = session;
-    if (!isDryRun) await helpers.removeEarlier();
+    if (!isReadOnly) await helpers.removeEarlier();
     cleanUps.unshift((late) => helpers.closeAll(late));
     await helpers.createFilesSecret();
     return await work(session);

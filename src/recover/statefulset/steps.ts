@@ -1,6 +1,7 @@
 /** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/order.ts` orders them. */
 import { WardenError } from '../../errors.ts';
 import { partOf } from '../../kubernetes/manifest-draft.ts';
+import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { yieldsToQuorum } from '../decide/gates.ts';
@@ -157,6 +158,8 @@ async function restore(journal: PodJournal, run: PodRun): Promise<readonly StepN
   journal.restoreRecord = built.record;
   journal.database = built.database;
   journal.oldData[journal.builder] = built.oldData;
+  journal.olderVersions = built.olderVersions;
+  noteSetAside(journal, journal.builder, built.setAside);
   addSuccessions(journal, journal.cluster, run.now());
   return built.notes;
 }
@@ -187,6 +190,11 @@ async function copyTo(pod: ExaminedPod, journal: PodJournal, run: PodRun): Promi
   if (copied.record.hash !== restoreRecord.hash || copied.record.revision !== restoreRecord.revision)
     throw new WardenError('verification-failed', `the data on ${pod.claim} differs from that of ${builder}`);
   journal.oldData[pod.name] = copied.oldData;
+  noteSetAside(journal, pod.name, copied.setAside);
+}
+
+function noteSetAside(journal: PodJournal, member: string, paths: DataPaths | undefined): void {
+  journal.setAside = { ...journal.setAside, [member]: paths };
 }
 
 /** As on a host, the claim becomes visible in the stores before the run looks for rivals there. */
@@ -235,6 +243,7 @@ function inStores(task: 'publish' | 'backup' | 'withdraw'): Work['run'] {
 
 async function putDataBack(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
   await requireScaledDown(run.kubectl, run.set, run.signal);
+  journal.setAside = {};
   const notes: StepNote[] = [];
   for (const pod of run.pods) notes.push(await putVolumeBack(pod, journal, run));
   return notes;
@@ -249,7 +258,9 @@ async function putVolumeBack(pod: ExaminedPod, journal: PodJournal, run: PodRun)
   if (volume.kind === 'absent') await createClaims(kubectl, set, member, signal);
   const helper = await openVolume(run, pod);
   const before = await readBefore(journal, run, helper);
-  const { kept, isHeld } = await helpers.run(helper, 'putBack', { stamp: journal.stamp, successor: journal.successor, before, loss });
+  const { stamp, successor } = journal;
+  const { kept, setAside, isHeld } = await helpers.run(helper, 'putBack', { stamp, successor, before, loss });
+  noteSetAside(journal, name, setAside);
   const state = isHeld ? 'has no old data, so its etcd stays down' : 'is as before';
   return [`${claim} ${state}`, ...kept.map((path) => `the new data is in ${path}`)].join('; ');
 }

@@ -1,9 +1,6 @@
 /** The work that a helper pod does: on the volume of one member, on the running members, and on the stores. */
-import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { readdir, rm, stat } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { takeFingerprints } from '../../catalog/history/fingerprints.ts';
@@ -12,7 +9,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { supersededBy } from '../../format/succession.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { type DataPaths, hasData, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists } from '../../local-data/files.ts';
 import { databaseOf } from '../../local-data/hold-link.ts';
 import { isWithin } from '../../local-data/mounts.ts';
@@ -29,7 +26,7 @@ import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
 import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
-import { listMovedData, listOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
+import { listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import { START_TIMEOUT_MS } from '../host/service.ts';
 import type { LocalMember } from '../host/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
@@ -48,6 +45,7 @@ import { readWritten } from '../undo.ts';
 import { countOwnKeys } from '../writes.ts';
 import { holdVolume, releaseVolume, setRemovalLogAside } from './hold.ts';
 import { type BuiltDatabase, RECEIVED_DATABASE } from './protocol.ts';
+import { exportData, listOlderVersions, locateNewData, locateReplacedData, readDigest } from './set-aside.ts';
 import { claim, observe } from './surroundings.ts';
 import { readQuota, type TaskContext } from './task-context.ts';
 import { FINGERPRINT_SALT, readVerdict, startReplace } from './verdict.ts';
@@ -62,6 +60,20 @@ interface Built {
   readonly record: RestoreRecord;
   readonly notes: readonly StepNote[];
   readonly oldData: readonly string[];
+  readonly setAside: DataPaths | undefined;
+}
+
+interface Restored extends Built {
+  readonly database: BuiltDatabase;
+  readonly olderVersions: readonly string[];
+}
+
+interface PutBack {
+  /** All that this run of the task has moved aside. */
+  readonly kept: readonly string[];
+  /** Where the new data is, even if an earlier run has moved it. */
+  readonly setAside: DataPaths | undefined;
+  readonly isHeld: boolean;
 }
 
 /** With a quorum, the recovery goes on without a member that is this late. */
@@ -72,7 +84,7 @@ const POLL_MS = 250;
 
 /** The other tasks must also work while the store of the source is down. */
 export const READ_THE_SOURCE = ['decide', 'startReplace', 'restore'];
-export const USE_THE_STORES = [...READ_THE_SOURCE, 'inspect', 'observe', 'claim', 'publish', 'backup', 'withdraw'];
+export const USE_THE_STORES = [...READ_THE_SOURCE, 'inspect', 'observe', 'claim', 'publish', 'backup', 'withdraw', 'exportData'];
 
 export const TASKS = {
   /** Shows that the program runs in this image. */
@@ -81,6 +93,8 @@ export const TASKS = {
   startReplace,
   observe,
   claim,
+  exportData,
+  locateReplacedData,
 
   async inspect(_: unknown, context: TaskContext): Promise<Pick<PodFacts, 'volume' | 'moved'> & { readonly before: VolumeBefore }> {
     const { member, inputs, request, signal } = context;
@@ -144,10 +158,12 @@ export const TASKS = {
     return (await Promise.allSettled(reads)).some(({ status }) => status === 'fulfilled');
   },
 
-  async restore(input: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Built & { readonly database: BuiltDatabase }> {
+  async restore(input: Move & { readonly rebuild: Rebuild }, context: TaskContext): Promise<Restored> {
     const built = await build(input, context);
-    const notes = [...built.notes, ...(await locateOlderVersions(input.rebuild, context))];
-    return { ...built, notes, database: await readDigest(databaseOf(context.member), context.signal) };
+    const { source } = input.rebuild;
+    const isSalvaged = source.kind === 'disk' && source.reconstruction?.base === 'salvage';
+    const olderVersions = isSalvaged ? await listOlderVersions(context) : [];
+    return { ...built, olderVersions, database: await readDigest(databaseOf(context.member), context.signal) };
   },
 
   /** Builds the member from the database that it has received. That has its final content already. */
@@ -206,10 +222,10 @@ export const TASKS = {
     return { revisions: String(revisions), keys };
   },
 
-  /** `kept` is where the new data was moved. */
-  async putBack(move: Move, { member, now }: TaskContext): Promise<{ readonly kept: readonly string[]; readonly isHeld: boolean }> {
+  async putBack(move: Move, { member, now }: TaskContext): Promise<PutBack> {
     await releaseVolume(member);
-    const kept = await putOldDataBack(movedOf(move, member));
+    const moved = movedOf(move, member);
+    const kept = await putOldDataBack(moved);
     // A volume that was replaced since has only new data, or none.
     const isNew = move.successor !== undefined && (await readIdentity(member))?.clusterId === move.successor;
     const isHeld = move.before.isEmpty || isNew || !(await hasData(member.dataDir));
@@ -217,7 +233,9 @@ export const TASKS = {
     const directory = isHeld ? await holdVolume(member, now()) : dataDir;
     await setRemovalLogAside(member);
     const afterHold = (path: string): string => (isWithin(path, dataDir) ? join(directory, relative(dataDir, path)) : path);
-    return { kept: kept.map(afterHold), isHeld };
+    // If no old data has taken the place of the new data, the hold has moved it.
+    const setAside = isNew ? await locateOldData(moved) : await locateNewData(moved);
+    return { kept: kept.map(afterHold), setAside, isHeld };
   },
 } as const;
 
@@ -261,24 +279,8 @@ async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild },
   const moved = movedOf(move, context.member);
   await releaseVolume(context.member);
   await setRemovalLogAside(context.member);
-  return { ...(await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context)), oldData: await listOldData(moved) };
-}
-
-/** The path that a salvage prints is one in the pod. */
-async function locateOlderVersions({ source }: Rebuild, { member, request }: TaskContext): Promise<StepNote[]> {
-  const directory = request.applier.olderVersionsDirectory;
-  const isSalvaged = source.kind === 'disk' && source.reconstruction?.base === 'salvage';
-  if (!isSalvaged || directory === undefined) return [];
-  const files = (await readdir(directory)).filter((name) => name.startsWith('older-versions-'));
-  return files.map((name) => ({
-    warning: `${name} stays on the PVC ${member.pod.claim}: docs/recovery-statefulset.md shows how to fetch it`,
-  }));
-}
-
-async function readDigest(path: string, signal: AbortSignal): Promise<BuiltDatabase> {
-  const hash = createHash('sha256');
-  await pipeline(createReadStream(path, { highWaterMark: 1 << 20 }), hash, { signal });
-  return { bytes: (await stat(path)).size, sha256: hash.digest('hex') };
+  const built = await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context);
+  return { ...built, oldData: await listOldData(moved), setAside: await locateOldData(moved) };
 }
 
 function owing({ owesStores = false }: BuiltCluster, notes: StepNote[]): { readonly owesStores: boolean; readonly notes: StepNote[] } {

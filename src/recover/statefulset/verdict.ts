@@ -76,6 +76,8 @@ interface RebuildDetails extends RebuildVerdict, Found {
 
 interface RepairDetails extends Extract<Verdict, { action: 'repair' }>, Found {
   readonly symptoms: readonly string[];
+  /** An earlier run has started the replacement. */
+  readonly underWay: boolean;
   readonly steps: readonly { readonly name: string; readonly title: string }[];
 }
 
@@ -203,7 +205,7 @@ async function refine(situation: Situation, { stopped, ready, lost }: VerdictInp
 }
 
 async function describeRepair(task: ReplaceTask, found: Found): Promise<RepairDetails> {
-  const { gates, symptoms, steps, loss } = task.preview;
+  const { gates, symptoms, steps, loss, underWay } = task.preview;
   await task.close();
   stopIfRefused(gates);
   const warned = gates.filter(({ verdict }) => verdict === 'warned' || verdict === 'overridden');
@@ -211,6 +213,7 @@ async function describeRepair(task: ReplaceTask, found: Found): Promise<RepairDe
     ...found,
     action: 'repair',
     loss,
+    underWay,
     // The screen shows an empty volume already.
     symptoms: symptoms.filter(({ code }) => code !== 'disk-gone').map(({ message }) => message),
     steps: steps.map(({ step, what }) => ({ name: step, title: step === 'start' ? START_TITLE : what })),

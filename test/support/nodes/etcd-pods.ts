@@ -240,6 +240,13 @@ export class EtcdPods {
     return node.sh(`cd ${path}; ${command}`);
   }
 
+  /** Runs the first `--export` command in this output, and returns the value of a key in its file. */
+  async readExported(output: string, key: string): Promise<string> {
+    const [, save, file] = /`(etcd-warden recover --export (\S+) [^`]+)`/.exec(output) ?? [];
+    if (save === undefined) throw new Error(`no command saves the data: ${output}`);
+    return (await this.cluster.paste(['cd "$(mktemp -d)"', `${save} >&2`, `etcd-warden get ./${file} ${key}`])).trim();
+  }
+
   /** Runs `recover --statefulset --yes` on the workstation. After a kill, it ends the lock. */
   async recover(args: readonly string[], options: RecoverOptions & { code?: number } = {}): Promise<string> {
     const { cluster, namespace } = this;

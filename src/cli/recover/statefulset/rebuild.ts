@@ -1,6 +1,7 @@
 /** Shows and confirms the rebuild of all pods, or the rest of one, and reports its result. */
 import type { SetRebuild, SetResume } from '../../../recover/decide/pods/types.ts';
 import { restartSteps } from '../../../recover/next-steps.ts';
+import { abandonedDataOf } from '../../../recover/statefulset/export.ts';
 import { builtOf, type PodJournal } from '../../../recover/statefulset/journal.ts';
 import { podNamed, verdictOf } from '../../../recover/statefulset/plan.ts';
 import type { ExaminedPod } from '../../../recover/statefulset/pod-state.ts';
@@ -10,6 +11,7 @@ import type { CommandResult } from '../../command.ts';
 import { verbatim } from '../../output/text.ts';
 import { clusterJson, resultOf, type Screen } from '../call.ts';
 import { QUORUM_TEXT, sourceJson, sourceText } from '../rebuild-screen.ts';
+import { olderVersionsWarningOf, saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, subjectOf } from './screen.ts';
 
 const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/kubernetes.md explains how to set backups up';
@@ -75,6 +77,14 @@ function withPvc(text: string, { rebuild: { source }, builder }: PodJournal, pod
   return source.kind === 'disk' ? `${pod?.claim ?? builder}: ${text}` : text;
 }
 
+function exportWarningsOf({ invocation, findings: { pods } }: SetCall, { journal, plan }: PreparedRun): string[] {
+  const { builder, olderVersions = [] } = journal;
+  return [
+    ...saveWarningsOf(invocation, abandonedDataOf(journal, pods, plan.loss)),
+    ...olderVersions.map((path) => olderVersionsWarningOf(invocation, podNamed(builder, pods).claim, path)),
+  ];
+}
+
 async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Screen, what: string): Promise<CommandResult> {
   const { session } = call;
   const { pods } = call.findings;
@@ -85,7 +95,10 @@ async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Scree
 
   const done = await perform(prepared, answer);
   const { ready, warnings } = await waitUntilReady(session);
-  const outcome = { ...done, warnings: [...done.warnings, ...warnings, ...(journal.hasStores ? [] : [NO_BACKUP])] };
+  const outcome = {
+    ...done,
+    warnings: [...done.warnings, ...exportWarningsOf(call, prepared), ...warnings, ...(journal.hasStores ? [] : [NO_BACKUP])],
+  };
   const isComplete = ready === pods.length;
   const kept = pods.flatMap(({ name, claim }) => (journal.oldData[name] ?? []).map((path) => `${claim}:${path}`));
   const { clusterId, revision } = builtOf(journal).restoreRecord;

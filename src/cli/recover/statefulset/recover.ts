@@ -6,16 +6,19 @@ import { withSession } from '../../../recover/statefulset/session.ts';
 import type { CommandResult } from '../../command.ts';
 import { healthyResult, stepProgressOf } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
+import { exportSetAside } from './export.ts';
 import { rebuild, resume } from './rebuild.ts';
 import { repair } from './repair.ts';
-import { sessionRequestOf } from './request.ts';
+import { exportRequestOf, sessionRequestOf } from './request.ts';
 import { type SetCall, subjectOf } from './screen.ts';
 import { undo } from './undo.ts';
 
 export async function recoverStatefulSet(invocation: RecoverInvocation): Promise<CommandResult> {
   const context = { ...invocation.context, progress: stepProgressOf(invocation) };
+  const toExport = exportRequestOf(invocation);
   try {
     return await withSession(sessionRequestOf(invocation), context, async (session) => {
+      if (toExport !== undefined) return exportSetAside(session, toExport);
       const { plan, findings } = await planSetRun(session);
       return show({ invocation, session, findings }, plan);
     });

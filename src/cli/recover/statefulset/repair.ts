@@ -3,10 +3,11 @@ import type { SetRepair } from '../../../recover/decide/pods/types.ts';
 import { needsNewPvc } from '../../../recover/decide/pods/volumes.ts';
 import { checkNewPvcs } from '../../../recover/statefulset/permissions.ts';
 import { podNamed, verdictOf } from '../../../recover/statefulset/plan.ts';
-import { repairPod } from '../../../recover/statefulset/repair.ts';
+import { abandonedByRepair, repairPod } from '../../../recover/statefulset/repair.ts';
 import { command } from '../../../util/quote.ts';
 import type { CommandResult } from '../../command.ts';
 import { resultOf, type Screen } from '../call.ts';
+import { saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, subjectOf } from './screen.ts';
 
 export async function repair(call: SetCall, plan: SetRepair): Promise<CommandResult> {
@@ -14,7 +15,7 @@ export async function repair(call: SetCall, plan: SetRepair): Promise<CommandRes
   const { pods } = findings;
   const pod = podNamed(plan.member, pods);
   const { name, claim } = pod;
-  const { cluster, clusterId, symptoms, warnings, steps } = verdictOf(plan, findings);
+  const { cluster, clusterId, symptoms, warnings, steps, underWay } = verdictOf(plan, findings);
   const subject = subjectOf(call, cluster, name);
   const screen: Screen = {
     action: 'repair',
@@ -31,7 +32,9 @@ export async function repair(call: SetCall, plan: SetRepair): Promise<CommandRes
   const answer = await confirmPlan(call, plan, { what: `replace ${name}`, subject, screen });
   if (answer.kind === 'dry-run') return answer.result;
 
-  const outcome = await repairPod(session, pod, pods, answer.loss);
+  const repaired = await repairPod(session, pod, pods, answer.loss);
+  const toSave = saveWarningsOf(invocation, abandonedByRepair(repaired, claim, plan.loss, underWay));
+  const outcome = { ...repaired, warnings: [...repaired.warnings, ...toSave] };
   const others = pods.filter((other) => other !== pod && other.volume.kind !== 'data').map((other) => other.name);
   const again = {
     title: `repair ${others.join(', ')} too`,

@@ -1,5 +1,6 @@
 /** Turns the flags of `recover --statefulset` into a request, and into the flags of its helper pods. */
 import { usageError } from '../../../errors.ts';
+import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
 import { parseOwner } from '../../../restore-build/directory/owner.ts';
@@ -19,7 +20,6 @@ const HOST_OPTIONS = [
   'join',
   'survivor',
   'manifest',
-  'fromWalDir',
   'etcd',
   'etcdutl',
   'newCa',
@@ -27,6 +27,8 @@ const HOST_OPTIONS = [
   'apiserverAdvertiseAddress',
   'criSocket',
 ] as const;
+
+const NOT_FOR_EXPORT = ['undo', 'dryRun', 'lost', 'latest', 'at', 'revision', 'onto', 'salvage', 'only', 'without'] as const;
 
 /** The helper pods get these options as the operator gave them. */
 const FORWARDED: readonly string[] = [
@@ -38,7 +40,8 @@ const FORWARDED: readonly string[] = [
 /** @throws WardenError `usage` */
 export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest {
   const { options, output } = invocation;
-  const misplaced = firstGiven(options, HOST_OPTIONS);
+  const isExport = options.export !== undefined;
+  const misplaced = firstGiven(options, isExport ? HOST_OPTIONS : [...HOST_OPTIONS, 'fromWalDir']);
   if (misplaced !== undefined) throw usageError(`--statefulset does not work with ${misplaced}`, 'one run recovers all pods');
   if (options.image !== undefined && options.baseImage !== undefined) throw usageError('specify either --image or --base-image, not both');
   const [namespace, name] = parseReference(options.statefulset ?? '');
@@ -52,7 +55,7 @@ export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest 
       lost: options.lost ?? [],
       wanted: options.fromDataDir ?? options.member,
     },
-    isDryRun: options.dryRun === true,
+    isReadOnly: options.dryRun === true || isExport,
     timeoutMs: durationOption(invocation, 'timeout', 1),
     width: output.errWidth,
     readSettings: (found) => readSettings(invocation, found),
@@ -60,10 +63,24 @@ export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest 
   };
 }
 
+/** @throws WardenError `usage` */
+export function exportRequestOf({ options, arguments: args }: Pick<RecoverInvocation, 'options' | 'arguments'>): ExportRequest | undefined {
+  const file = options.export;
+  if (file === undefined) return undefined;
+  const misplaced = args[0] ?? firstGiven(options, NOT_FOR_EXPORT);
+  if (misplaced !== undefined) throw usageError(`--export does not work with ${misplaced}`, 'it only saves data that was moved aside');
+  if (file === '' || file === '-') throw usageError('--export needs the name of a file', 'for example: --export old.db');
+  const [, volume, dataDir] = /^([^:]+):(\/.*?)\/*$/.exec(options.fromDataDir?.trim() ?? '') ?? [];
+  if (volume === undefined || dataDir === undefined)
+    throw usageError('--export also needs --from-data-dir PVC:PATH', 'a recovery prints where the old data is in this form');
+  return { file, volume, dataDir, walDir: options.fromWalDir };
+}
+
 async function readSettings(invocation: RecoverInvocation, found: FoundSet): Promise<HelperSettings> {
   const { options, loaded, context } = invocation;
   const { set, warden } = found;
-  const restore = asRestore({ ...invocation, options: { ...options, fromDataDir: undefined, onto: undefined, salvage: undefined } });
+  const withoutDisk = { ...options, fromDataDir: undefined, fromWalDir: undefined, onto: undefined, salvage: undefined };
+  const restore = asRestore({ ...invocation, options: withoutDisk });
   const parsed = parseRestoreOptions(restore, undefined, '');
   const known = parsed.members.initialCluster ?? found.initialCluster;
   const { members, initialCluster } = membersFor({ ...parsed, members: { ...parsed.members, initialCluster: known } }, set);

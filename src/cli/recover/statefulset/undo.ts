@@ -1,10 +1,12 @@
 /** Shows and confirms `recover --statefulset --undo`. */
 import type { SetRelease, SetUndo } from '../../../recover/decide/pods/types.ts';
 import { restartSteps } from '../../../recover/next-steps.ts';
+import { abandonedDataOf } from '../../../recover/statefulset/export.ts';
 import type { PodJournal } from '../../../recover/statefulset/journal.ts';
 import { perform, prepareUndo } from '../../../recover/statefulset/run.ts';
 import type { CommandResult } from '../../command.ts';
 import { resultOf, type Screen } from '../call.ts';
+import { saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, type SetCall, subjectOf } from './screen.ts';
 
 export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<CommandResult> {
@@ -30,17 +32,19 @@ export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<C
   const answer = await confirmPlan(call, plan, { what: `undo it in ${name}`, subject, screen });
   if (answer.kind === 'dry-run') return answer.result;
 
-  const outcome = await perform(prepared, answer);
+  const done = await perform(prepared, answer);
+  const toSave = saveWarningsOf(call.invocation, abandonedDataOf(journal, pods, plan.loss));
+  const outcome = { ...done, warnings: [...done.warnings, ...toSave] };
   const keepsData = plan.action === 'release';
   return resultOf(subject, screen, outcome, {
     summary: keepsData
       ? `PARTLY UNDONE: the settings of ${name} are as before the recovery. Its data was not changed.`
       : `UNDONE: the pods of ${name} start on their old data again.`,
-    next: written === undefined ? [] : restartSteps(journal, 'undone'),
+    next: journal.mayHaveServed === true && !keepsData ? restartSteps(journal, 'undone') : [],
     later: [],
     kept: [],
     cleanUp: [],
-    isPartial: keepsData || journal.owesStores === true || outcome.warnings.length > 0,
+    isPartial: keepsData || journal.owesStores === true || done.warnings.length > 0,
     json: {},
   });
 }

@@ -229,6 +229,15 @@ describe('an unfinished run', () => {
     expect(reopened(RESTORED, recover(RESTORED, HALFWAY) as SetResume)).toMatchObject({ state: 'running', done: ['restore'] });
   });
 
+  test('still accounts for the writes that an earlier resume has moved aside', () => {
+    const journal = withRebuild(RESTORED, FROM_BACKUP);
+    const advanced = [built(0), withData(1, { index: '950', revision: '850' }), withData(2)];
+    const first = recover(journal, advanced, { named: '--latest' }) as SetResume;
+    expect(lostIn(first)).toContain('data-etcd-1');
+    for (const pods of [advanced, three(built)])
+      expect(lostIn(recover(reopened(journal, first), pods, { named: '--latest' }))).toBe(lostIn(first));
+  });
+
   test('starts its pods beside no claim but its own, and waits only for a rival with a higher ID', () => {
     expect(['bb', 'ab', 'dd'].map((id) => findRivalAtStart(claimedBy(id), RESTORED)?.mayGiveWay)).toEqual([undefined, false, true]);
   });
@@ -294,6 +303,12 @@ describe('an undo', () => {
       rule: 'rival',
     });
     expect(undo(CONFIRMED, three(withData), { surroundings, replicas: 3 })).toMatchObject({ action: 'undo', touched: [] });
+  });
+
+  test('that was killed while it put the data back still accounts for the writes that it has moved aside', () => {
+    const first = undo(FINISHED, USED) as SetUndo;
+    expect(first.loss.verdict).toBe('lost');
+    expect(undo(reopened(FINISHED, first), three(withData))).toMatchObject({ loss: first.loss });
   });
 
   test('that has put the data back can end whatever has happened since, and shows the same account', () => {

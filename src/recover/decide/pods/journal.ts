@@ -5,5 +5,5 @@ import type { PastPodRun, SetResume, SetUndo } from './types.ts';
 export function reopened<Run extends PastPodRun>(run: Run, plan: SetResume | SetUndo): Run {
   const done = run.done.filter((name) => !plan.again.includes(name));
   if (plan.action === 'undo') return { ...run, done, state: 'undoing', owesStores: false, undoLoss: plan.loss };
-  return { ...run, done, rebuild: { ...run.rebuild, clusters: plan.clusters } };
+  return { ...run, done, resumeLoss: plan.loss, rebuild: { ...run.rebuild, clusters: plan.clusters } };
 }

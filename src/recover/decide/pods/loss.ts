@@ -1,6 +1,6 @@
 /** Adds the volumes of a StatefulSet to the account of the writes that a command gives up. */
 import { accountOf, unreadable } from '../../../loss/account.ts';
-import type { Evidence, History, LossAccount, OtherHistory } from '../../../loss/types.ts';
+import type { Evidence, GivenUp, History, LossAccount, OtherHistory } from '../../../loss/types.ts';
 import { contentOf, hasOldDataAside, podsWith } from './progress.ts';
 import type { Histories, PastPodRun, PodFacts, RebuildVerdict, Written } from './types.ts';
 import { diskOf, isNewerLog, mayContain, newestFirst } from './volumes.ts';
@@ -50,7 +50,23 @@ export function rebuildHistoriesOf(builder: PodFacts, pods: readonly PodFacts[],
 export function resumeLossOf(run: PastPodRun, touched: readonly PodFacts[]): LossAccount {
   const changed = touched.filter((pod) => contentOf(pod, run) === 'advanced' || pod.volume.kind === 'unknown' || pod.isRunning);
   const others = [...changed.map(uncomparedOf), ...run.histories.others];
-  return lossOf({ ...run.histories, others });
+  return withEarlier(lossOf({ ...run.histories, others }), run.resumeLoss);
+}
+
+/** Adds the writes that an interrupted run has found. It may have moved them aside, where this run does not see them. */
+function withEarlier(loss: LossAccount, earlier: LossAccount | undefined): LossAccount {
+  const isListed = ({ kind, name, until }: GivenUp): boolean =>
+    loss.givenUp.some((each) => each.kind === kind && each.name === name && each.until === until);
+  const found = (earlier?.givenUp ?? []).filter((each) => each.kind === 'source' || isOnReadableDisk(each));
+  const all = [...loss.givenUp, ...found.filter((each) => !isListed(each))];
+  const { lost = [], unknown = [] } = Object.groupBy(all, ({ certainty }) => certainty);
+  const givenUp = [...lost, ...unknown];
+  return { ...loss, verdict: givenUp[0]?.certainty ?? 'none', givenUp };
+}
+
+/** Whether these writes can be saved from the data that is moved aside. Without a revision, it cannot be read. */
+export function isOnReadableDisk({ kind, until }: GivenUp): boolean {
+  return kind === 'disk' && until !== null;
 }
 
 /** The members of the new cluster have the same writes, so this one stands for all. */
@@ -68,7 +84,8 @@ export function undoLossOf(run: PastPodRun, pods: readonly PodFacts[], stored: r
   const unread = podsWith('none', pods, run).filter(({ name, isRunning }) => name in run.oldData || isRunning);
   const source = returnsSource(run, pods) ? [] : [sourceOf(run)];
   const others = [...built, ...onlyStored, ...unread.map(uncomparedOf), ...source];
-  return accountOf(OLD_DATA, others, written.kind === 'counted' ? written.omissions : []);
+  const omissions = written.kind === 'counted' ? written.omissions : [];
+  return withEarlier(accountOf(OLD_DATA, others, omissions), run.undoLoss);
 }
 
 /** etcd-warden writes a few keys of its own, so the count of the clients' keys decides if there is one. */

@@ -91,7 +91,7 @@ function decideAfresh(facts: SetFacts, pods: readonly PodFacts[]): Outcome {
 }
 
 /** Also accepts the type that kubectl prints, as in `pvc/data-etcd-0`. */
-function isNamed({ name, podName, claim }: PodFacts, given: string): boolean {
+export function isNamed({ name, podName, claim }: Pick<PodFacts, 'name' | 'podName' | 'claim'>, given: string): boolean {
   const word = given.trim().toLowerCase();
   return [name.toLowerCase(), podName, claim].includes(word.replace(/^[a-z]+\//, ''));
 }

@@ -59,6 +59,8 @@ export interface PastPodRun extends PastRebuild {
   readonly hasStores: boolean;
   /** As of the confirmation. */
   readonly histories: Histories;
+  /** What the last resume has given up. The next one no longer finds it on a volume that has the new data. */
+  readonly resumeLoss?: LossAccount;
   /** What the undo gives up, for a run that continues it after the data was put back. */
   readonly undoLoss?: LossAccount;
   /** The `persistentVolumeClaimRetentionPolicy` to put back. */
