@@ -93,43 +93,110 @@ export async function compareWrites(
   entries: AsyncIterable<EntryWrites> | Iterable<EntryWrites>,
   database: DatabaseState,
 ): Promise<Continuity> {
-  const { revisions, isComplete, compactRevision, term = 0n } = database;
-  const later = new LaterWrites();
-  let { mayRejectPuts } = database;
-  let [next, matched, unexplained] = [0, 0, 0];
-  let isLast = true;
-  /** The term of the newest write after the newest revision. Such a write must have had no effect. */
-  let idleTerm: number | undefined;
+  const comparison = new WriteComparison(database);
+  let hasEntries = false;
   for await (const entry of entries) {
-    if (isLast && term !== 0n && BigInt(entry.term) !== term)
-      return { kind: 'other', reason: `the database ends in term ${term}, but the log has term ${entry.term} at that entry` };
-    isLast = false;
-    const current = revisions[next];
-    if (current === undefined && !isComplete) break;
-    const isCertain = entry.isPlainPut && !mayRejectPuts;
-    if (current?.writes.every((write) => explains(entry, write)) === true) {
-      // Histories can only diverge at a new term.
-      if (next === 0 && idleTerm !== undefined && idleTerm !== entry.term)
-        return { kind: 'unknown', reason: `the log has writes after an election, and the database has no record of them` };
-      [next, unexplained] = [next + 1, 0];
-      if (current.writes.some(({ digest }) => digest !== undefined)) matched += 1;
-      if (!isCertain) later.addPossibleRepeats(entry.puts);
-    } else {
-      const isCompacted = (current?.revision ?? 0n) < compactRevision;
-      const missing = entry.puts.filter((put) => !(isCompacted && later.supersede(put)));
-      if (isCertain && missing.some((put) => !later.mayRepeat(put)))
-        return { kind: 'other', reason: `the log has a write after revision ${current?.revision ?? 1n} that the database lacks` };
-      if (missing.length > 0) unexplained += 1;
-      if (missing.length > 0 || (entry.deletions.length > 0 && !isCompacted)) idleTerm ??= entry.term;
-    }
-    later.add(entry);
-    mayRejectPuts ||= entry.liftsRestriction;
+    const isNewestEntry = !hasEntries;
+    hasEntries = true;
+    if (isNewestEntry && !mayEndInTerm(database, entry.term))
+      return { kind: 'other', reason: `the database ends in term ${database.term}, but the log has term ${entry.term} at that entry` };
+    if (comparison.isOutOfRecords()) break;
+    const mismatch = comparison.compare(entry);
+    if (mismatch !== undefined) return mismatch;
   }
-  if (isLast) return { kind: 'unknown', reason: 'the log does not reach back to the last entry of the database' };
-  const left = revisions[next];
-  // The oldest revisions may be older than the log. The log then has hardly any writes before the last match.
-  if (left === undefined ? matched > 0 || unexplained === 0 : matched > 0 && unexplained <= matched) return { kind: 'same' };
-  return { kind: 'unknown', reason: `the log does not have the writes of revision ${left?.revision ?? 1n}` };
+  if (!hasEntries) return { kind: 'unknown', reason: 'the log does not reach back to the last entry of the database' };
+  return comparison.verdict();
+}
+
+function mayEndInTerm({ term }: DatabaseState, entryTerm: number): boolean {
+  const isStored = term !== undefined && term !== 0n;
+  return !isStored || term === BigInt(entryTerm);
+}
+
+/** Walks backward through the revisions of a database, and pairs each with the entry that wrote it. */
+class WriteComparison {
+  readonly #database: DatabaseState;
+  readonly #later = new LaterWrites();
+  #mayRejectPuts: boolean;
+  #matchedRevisions = 0;
+  /** Only these count as evidence, because a deletion has no value to compare. */
+  #matchedRevisionsWithPut = 0;
+  /** Counts the entries since the last match that have a put without a record. */
+  #unexplainedEntries = 0;
+  /** The term of the newest write after the newest revision. Such a write must have had no effect. */
+  #idleTerm: number | undefined;
+
+  constructor(database: DatabaseState) {
+    this.#database = database;
+    this.#mayRejectPuts = database.mayRejectPuts;
+  }
+
+  /** Whether all revisions that were read are matched, and the database has older ones. */
+  isOutOfRecords(): boolean {
+    return this.#nextRevision() === undefined && !this.#database.isComplete;
+  }
+
+  /** @returns undefined if the entry agrees with the database */
+  compare(entry: EntryWrites): Continuity | undefined {
+    const next = this.#nextRevision();
+    const wroteNext = next !== undefined && next.writes.every((write) => explains(entry, write));
+    const mismatch = wroteNext ? this.#match(entry, next.writes) : this.#skip(entry, next?.revision);
+    this.#later.add(entry);
+    if (entry.liftsRestriction) this.#mayRejectPuts = true;
+    return mismatch;
+  }
+
+  /** Decides after the last entry. */
+  verdict(): Continuity {
+    const unmatched = this.#nextRevision();
+    const hasEvidence = this.#matchedRevisionsWithPut > 0;
+    if (unmatched === undefined) {
+      if (hasEvidence || this.#unexplainedEntries === 0) return { kind: 'same' };
+    } else {
+      // The oldest revisions may be older than the log. The log then has hardly any writes before the last match.
+      if (hasEvidence && this.#unexplainedEntries <= this.#matchedRevisionsWithPut) return { kind: 'same' };
+    }
+    return { kind: 'unknown', reason: `the log does not have the writes of revision ${unmatched?.revision ?? 1n}` };
+  }
+
+  /** Counts an entry that wrote the next revision. */
+  #match(entry: EntryWrites, writes: readonly StoredWrite[]): Continuity | undefined {
+    // Distrust writes without a record if an election came before them: histories can only diverge at a new term.
+    const isNewestRevision = this.#matchedRevisions === 0;
+    const hasWritesInLaterTerm = this.#idleTerm !== undefined && this.#idleTerm !== entry.term;
+    if (isNewestRevision && hasWritesInLaterTerm)
+      return { kind: 'unknown', reason: 'the log has writes after an election, and the database has no record of them' };
+
+    this.#matchedRevisions += 1;
+    this.#unexplainedEntries = 0;
+    if (writes.some(({ digest }) => digest !== undefined)) this.#matchedRevisionsWithPut += 1;
+    if (!this.#mustHaveWritten(entry)) this.#later.addPossibleRepeats(entry.puts);
+    return undefined;
+  }
+
+  /** Checks that an entry may have left no record. */
+  #skip(entry: EntryWrites, nextRevision: bigint | undefined): Continuity | undefined {
+    // Compaction removes the record of a put that a later write has superseded.
+    const isCompacted = (nextRevision ?? 0n) < this.#database.compactRevision;
+    const missingPuts = isCompacted ? entry.puts.filter((put) => !this.#later.supersede(put)) : entry.puts;
+    if (this.#mustHaveWritten(entry) && missingPuts.some((put) => !this.#later.mayRepeat(put)))
+      return { kind: 'other', reason: `the log has a write after revision ${nextRevision ?? 1n} that the database lacks` };
+
+    const lacksPut = missingPuts.length > 0;
+    const lacksDeletion = entry.deletions.length > 0 && !isCompacted;
+    if (lacksPut) this.#unexplainedEntries += 1;
+    if (lacksPut || lacksDeletion) this.#idleTerm ??= entry.term;
+    return undefined;
+  }
+
+  #mustHaveWritten(entry: EntryWrites): boolean {
+    return entry.isPlainPut && !this.#mayRejectPuts;
+  }
+
+  /** Returns the newest revision that has no entry yet. */
+  #nextRevision(): NewestWrites['revisions'][number] | undefined {
+    return this.#database.revisions[this.#matchedRevisions];
+  }
 }
 
 export function digestOf(value: Buffer): string {

@@ -17,7 +17,7 @@ import type { SnapshotSummary } from '../restore-build/snapshot-summary.ts';
 import type { SourceContext } from '../restore-build/snapshot-source.ts';
 import type { RestoreSource } from '../restore-build/types.ts';
 import { auditDatabase } from './audit.ts';
-import { findBinarySupply, findLogEtcd } from './binary-supply.ts';
+import { type EtcdSearch, findBinarySupply, findLogEtcd, type SuppliedEtcd } from './binary-supply.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
 import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
 import { SAVED_DATA, type Survivor } from './survivor.ts';
@@ -74,81 +74,141 @@ export interface BaseBackup {
   readonly newest: NewestWrites;
 }
 
+type DirectoryWithLog = DataDirectory & { readonly log: RaftLog };
+
+/** A database, and a raft log that continues it. */
+interface CheckedData {
+  readonly directory: DirectoryWithLog;
+  readonly readOptions: DataDirReadOptions;
+  /** Reads the database without the rest of the log. */
+  readonly readDatabase: RestoreSource['readInto'];
+}
+
+/** The result of the search for an etcd binary that can apply the log. */
+type LogEtcd =
+  | { readonly kind: 'not-needed' }
+  | { readonly kind: 'found'; readonly supplied: SuppliedEtcd }
+  | { readonly kind: 'missing'; readonly noEtcd: NonNullable<Survivor['noEtcd']> };
+
 /** @throws WardenError `refused` if a process is using the directory, and the errors of {@link inspectDataDir} */
 export async function openDataDirSource(options: DataDirOptions, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
-  const { path, walDir } = options;
   const { signal } = context;
   const usedBy = await findUser(options, signal);
-  if (usedBy !== undefined && !options.planned)
-    throw refused(
-      `${path} is in use: ${usedBy.description}`,
-      'first back up that member as a safety copy: `etcd-warden backup`. Then stop etcd on that member and rerun this command',
-    );
-  const directory =
-    base === undefined
-      ? await inspectDataDir(path, walDir, signal)
-      : await inspectRaftLog(path, walDir, { ...base, databaseBytes: base.source.databaseBytes }, signal);
-  const { log, applied, summary, databaseBytes } = directory;
-  if (log === undefined) throw missingLogError(directory);
-  const unapplied = log.entries.length;
-  // A running etcd reuses the pages that a long read has yet to reach.
-  const isChecked = base === undefined && (usedBy === undefined || options.scanFirst === true);
-  if (base !== undefined) await requireLogAfterBackup(options, directory, base, signal);
-  const warnings = [...directory.warnings, ...(isChecked ? await checkDatabase(options, { ...directory, log }, context) : [])];
-  const readOptions = { ...options, scanFirst: isChecked ? undefined : options.scanFirst };
-  const release = releaseOf(summary.head);
-  // By the time a running member is stopped, its log may have more entries. A plan passes a configured binary on as --etcd.
-  const isNeeded = unapplied > 0 || usedBy !== undefined || (options.planned && options.etcd !== undefined);
-  const search = {
-    configured: options.etcd,
-    isExclusive: options.etcdRequired === true && options.etcd !== undefined,
-    release,
-    dataDir: path,
-  };
-  const binary = isNeeded || options.etcdRequired === true ? await findLogEtcd(search, signal) : undefined;
-  if (typeof binary === 'string' && options.etcdRequired === true)
-    throw refused(
-      `cannot use --etcd: ${binary}`,
-      `specify an etcd ${release} binary on a file system without noexec. Without one, the end of the raft log cannot be applied`,
-    );
-  const noEtcd = typeof binary === 'string' ? { reason: binary, ...(await findBinarySupply(usedBy?.pid, release)) } : undefined;
-  const etcd = typeof binary === 'string' || unapplied === 0 ? undefined : binary;
-  const last = etcd === undefined ? applied : lastPoint(directory);
+  if (usedBy !== undefined && !options.planned) throw inUseError(options.path, usedBy);
+
+  const data = base === undefined ? await checkOwnData(options, usedBy, context) : await checkLogOnBackup(options, base, signal);
+  const { directory, readOptions } = data;
+  const { log, summary } = directory;
+  const etcd = await findEtcdIfNeeded(options, directory, usedBy, signal);
+  const appliesLog = etcd.kind === 'found' && log.entries.length > 0;
+  const lastEntry = appliesLog ? lastPoint(directory) : directory.applied;
+
   return {
-    name: options.planned ? SAVED_DATA : path,
+    name: options.planned ? SAVED_DATA : options.path,
     backup: undefined,
     clusterId: hex(log.clusterId),
-    identity: identityOf(log, last, summary),
-    databaseBytes,
+    identity: identityOf(log, lastEntry, summary),
+    databaseBytes: directory.databaseBytes,
     proof: undefined,
     encrypted: false,
     kubernetes: summary.kubernetes,
     summary,
-    directory: { ...directory, warnings },
+    directory,
     usedBy,
-    noEtcd,
-    etcdOrigin: typeof binary === 'object' ? binary.origin : undefined,
-    lostEntries: noEtcd === undefined ? 0 : unapplied,
-    notes: [
-      `${path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`,
-      ...warnings,
-      ...(noEtcd === undefined || unapplied === 0 || options.planned
-        ? []
-        : [
-            `THE LAST ${unapplied === 1 ? 'RAFT LOG ENTRY IS' : `${unapplied} RAFT LOG ENTRIES ARE`} MISSING, because ${noEtcd.reason}. Writes that clients rely on may be lost. To restore them too, specify an etcd ${release} binary with --etcd`,
-          ]),
-    ],
+    noEtcd: etcd.kind === 'missing' ? etcd.noEtcd : undefined,
+    etcdOrigin: etcd.kind === 'found' ? etcd.supplied.origin : undefined,
+    lostEntries: etcd.kind === 'missing' ? log.entries.length : 0,
+    notes: notesOf(options, directory, etcd),
     readInto(sink, readSignal) {
+      if (!appliesLog) return data.readDatabase(sink, readSignal);
       const readContext = { ...context, signal: readSignal };
-      if (base !== undefined && etcd === undefined) return base.source.readInto(sink, readSignal);
-      if (etcd === undefined) return readFile(directory.database!, readOptions, sink, readContext);
-      return etcd.use(
-        (found) => readApplied({ ...directory, log }, { etcd: found, options: readOptions, base: base?.source }, sink, readContext),
+      return etcd.supplied.use(
+        (binary) => readApplied(directory, { etcd: binary, options: readOptions, base: base?.source }, sink, readContext),
         readSignal,
       );
     },
     close: async () => base?.source.close(),
   };
+}
+
+function inUseError(path: string, usedBy: UsingProcess): WardenError {
+  return refused(
+    `${path} is in use: ${usedBy.description}`,
+    'first back up that member as a safety copy: `etcd-warden backup`. Then stop etcd on that member and rerun this command',
+  );
+}
+
+async function checkOwnData(options: DataDirOptions, usedBy: UsingProcess | undefined, context: SourceContext): Promise<CheckedData> {
+  const inspected = await inspectDataDir(options.path, options.walDir, context.signal);
+  const directory = requireLog(inspected);
+  // Skip the scan while etcd is running, because it reuses the pages that a long read has yet to reach.
+  const scansNow = usedBy === undefined || options.scanFirst === true;
+  const scanWarnings = scansNow ? await checkDatabase(options, directory, context) : [];
+  const readOptions = scansNow ? { ...options, scanFirst: undefined } : options;
+  return {
+    directory: { ...directory, warnings: [...directory.warnings, ...scanWarnings] },
+    readOptions,
+    readDatabase: (sink, signal) => readFile(directory.database, readOptions, sink, { ...context, signal }),
+  };
+}
+
+async function checkLogOnBackup(options: DataDirOptions, base: BaseBackup, signal: AbortSignal): Promise<CheckedData> {
+  const { source, summary } = base;
+  const inspected = await inspectRaftLog(options.path, options.walDir, { summary, databaseBytes: source.databaseBytes }, signal);
+  const directory = requireLog(inspected);
+  await requireLogAfterBackup(options, directory, base, signal);
+  return { directory, readOptions: options, readDatabase: (sink, readSignal) => source.readInto(sink, readSignal) };
+}
+
+function requireLog<Directory extends DataDirectory>(directory: Directory): Directory & DirectoryWithLog {
+  const { log } = directory;
+  if (log === undefined) throw missingLogError(directory);
+  return { ...directory, log };
+}
+
+/** @throws WardenError `refused` if `--etcd` was given, and no binary can be used */
+async function findEtcdIfNeeded(
+  options: DataDirOptions,
+  { log, summary }: DirectoryWithLog,
+  usedBy: UsingProcess | undefined,
+  signal: AbortSignal,
+): Promise<LogEtcd> {
+  const isRequired = options.etcdRequired === true;
+  // By the time a running member is stopped, its log may have more entries.
+  const mayHaveEntries = log.entries.length > 0 || usedBy !== undefined;
+  // A plan passes a configured binary on as --etcd.
+  const isNamedInPlan = options.planned && options.etcd !== undefined;
+  if (!isRequired && !mayHaveEntries && !isNamedInPlan) return { kind: 'not-needed' };
+
+  const release = releaseOf(summary.head);
+  const found = await findLogEtcd(etcdSearchOf(options, release), signal);
+  if (typeof found !== 'string') return { kind: 'found', supplied: found };
+  if (isRequired)
+    throw refused(
+      `cannot use --etcd: ${found}`,
+      `specify an etcd ${release} binary on a file system without noexec. Without one, the end of the raft log cannot be applied`,
+    );
+  const supply = await findBinarySupply(usedBy?.pid, release);
+  return { kind: 'missing', noEtcd: { reason: found, ...supply } };
+}
+
+export function etcdSearchOf({ etcd, etcdRequired, path }: DataDirOptions, release: string): EtcdSearch {
+  return { configured: etcd, isExclusive: etcdRequired === true && etcd !== undefined, release, dataDir: path };
+}
+
+function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, etcd: LogEtcd): string[] {
+  const owner = `${options.path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`;
+  const notes = [owner, ...warnings];
+  const unapplied = log.entries.length;
+  // A plan says how to get a binary instead.
+  if (etcd.kind === 'missing' && unapplied > 0 && !options.planned) {
+    const { reason, release } = etcd.noEtcd;
+    const entries = unapplied === 1 ? 'RAFT LOG ENTRY IS' : `${unapplied} RAFT LOG ENTRIES ARE`;
+    notes.push(
+      `THE LAST ${entries} MISSING, because ${reason}. Writes that clients rely on may be lost. To restore them too, specify an etcd ${release} binary with --etcd`,
+    );
+  }
+  return notes;
 }
 
 /** Copies of the same directory restore to the same cluster, unless a copy is only partly usable. */
@@ -197,12 +257,13 @@ async function requireLogOfBackup(wal: string, { applied }: DataDirectory, base:
  */
 async function checkDatabase(
   options: DataDirOptions,
-  directory: DataDirectory & { readonly log: RaftLog },
+  directory: DirectoryWithLog & { readonly database: string },
   context: SourceContext,
 ): Promise<string[]> {
-  const { summary, log, database = '' } = directory;
+  const { summary, log, database } = directory;
   const { signal } = context;
-  const [wal, applied] = [walDirectoryIn(options), directory.applied.index];
+  const wal = walDirectoryIn(options);
+  const applied = directory.applied.index;
   // If its database is missing, etcd creates an empty one.
   if (summary.head.revision === 1n && (summary.head.consistentIndex ?? 0n) === 0n && log.snapshot.index > 0)
     throw historyBroken(`it is empty, but the member has a raft snapshot at entry ${log.snapshot.index}`);

@@ -45,7 +45,11 @@ const FIRST_DATA_INDEX = 3;
  * @throws WardenError `usage` if the path is not a data directory; `bolt-damaged` and others if its database cannot be
  *   read
  */
-export async function inspectDataDir(path: string, walDir: string | undefined, signal: AbortSignal): Promise<DataDirectory> {
+export async function inspectDataDir(
+  path: string,
+  walDir: string | undefined,
+  signal: AbortSignal,
+): Promise<DataDirectory & { readonly database: string }> {
   const snap = join(path, 'member', 'snap');
   const wal = walDirectoryIn({ path, walDir });
   const own = join(snap, 'db');

@@ -16,7 +16,7 @@ import { refused } from '../restore-build/errors.ts';
 import type { SourceContext } from '../restore-build/snapshot-source.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../restore-build/snapshot-summary.ts';
 import { findLogEtcd } from './binary-supply.ts';
-import type { DataDirOptions } from './data-dir-source.ts';
+import { type DataDirOptions, etcdSearchOf } from './data-dir-source.ts';
 import { inspectRaftLog } from './inspect.ts';
 import { membersBucketOf, readMembership } from './log-membership.ts';
 import type { RaftLog } from './raft-log.ts';
@@ -61,11 +61,11 @@ export async function replay(base: string, { options, wholeLog, scratch, context
   );
   const { log, summary, warnings } = directory;
   if (log === undefined) throw refused(warnings.at(-1)!, 'restore a backup');
-  let [file, etcdOrigin]: [string, string | undefined] = [base, undefined];
+  let file = base;
+  let etcdOrigin: string | undefined;
   if (log.entries.length > 0) {
     const release = releaseOf(summary.head);
-    const isExclusive = options.etcdRequired === true && options.etcd !== undefined;
-    const etcd = await findLogEtcd({ configured: options.etcd, isExclusive, release, dataDir: path }, signal);
+    const etcd = await findLogEtcd(etcdSearchOf(options, release), signal);
     if (typeof etcd === 'string')
       throw refused(
         `--etcd must name an etcd ${release} binary, because ${etcd}`,
