@@ -10,7 +10,7 @@ import { valueOf } from '../platform/settings.ts';
 import { isEligible } from '../restore/choose-backup.ts';
 import { type DataDirectory, inspectDataDir } from '../member-data/inspect.ts';
 import { parseInitialCluster } from '../restore-build/identity.ts';
-import { openBase } from '../restore/prepare.ts';
+import { openBase } from '../restore/prepare/open-member.ts';
 import type { Sighting } from '../succession/sightings.ts';
 import type { RecoverContext } from './context.ts';
 import { othersOf } from './decide/members.ts';

@@ -56,8 +56,8 @@ export function initialClusterOf(member: LocalMember): string {
 /** Returns the options of a restore that builds this member over its old data. */
 export function optionsFor(member: LocalMember, options: RestoreOptions, source: Source): RestoreOptions {
   const { name, dataDir, walDir, platform } = member;
-  const members = { initialCluster: initialClusterOf(member), members: [name], advertised: undefined, planOnly: false };
-  return { ...options, source, members, dataDir, walDir, platform, replace: true, attempt: 1, stopsMembers: true };
+  const members = { initialCluster: initialClusterOf(member), members: [name], advertised: undefined };
+  return { ...options, source, members, dataDir, walDir, platform, replace: true, attempt: 1, purpose: { kind: 'recovery' } };
 }
 
 /** Returns the options that build what the question has fixed. */

@@ -27,18 +27,17 @@ import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext } from '.
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
 export async function buildMembers(request: BuildRequest, context: RestoreContext): Promise<BuildResult> {
-  const { targets, cluster, minor, owner, source } = request;
+  const { cluster, minor, owner, source } = request;
   const { signal, logger } = context;
   requireMembers(request);
   const preferred = await chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms: false }, signal);
   const locations = await prepareLocations(request, context);
   const chosen = await checkDiskSpace(locations, preferred, request, signal);
+
   const stagings: Staging[] = [];
   try {
     for (const location of locations) stagings.push(await openStaging(location));
-    const { database, builder } = await buildFirst(request, chosen, stagings[0]!, context);
-    crashPoint('restore-database');
-    await copyDatabase(stagings, database.bytes, context);
+    const { database, builder } = await buildDatabases(request, chosen, stagings, context);
     for (const staging of stagings) {
       await writeLogs(staging, cluster, minor);
       await finishStaging(staging, owner, signal);
@@ -46,20 +45,12 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     }
     const record = recordOf(request, database, context.now());
     crashPoint('restore-built');
+
     signal.throwIfAborted();
     await checkUnchanged(locations, signal);
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
     crashPoint('restore-published');
-    return {
-      database,
-      builder,
-      record,
-      targets: targets.map((target, index) => {
-        const { data, recordPath } = locations[index]!;
-        const { kept, rollback } = published[index]!;
-        return { ...target, kept, stayed: data.staying.map((name) => join(data.path, name)), rollback, record: recordPath };
-      }),
-    };
+    return { database, builder, record, targets: published.map(builtTargetOf) };
   } finally {
     for (const staging of stagings)
       // A failure here does not change the result. The next restore to the same path removes the staging directory.
@@ -69,8 +60,12 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
   }
 }
 
+function noMemberError(): WardenError {
+  return usageError('no member to restore was specified', 'specify one with --member');
+}
+
 function requireMembers({ targets, cluster }: BuildRequest): void {
-  if (targets.length === 0) throw usageError('no member to restore was specified', 'specify one with --member');
+  if (targets.length === 0) throw noMemberError();
   const names = cluster.members.map(({ name }) => name);
   for (const [index, { member }] of targets.entries()) {
     if (!names.includes(member))
@@ -116,65 +111,104 @@ async function checkDiskSpace(
   }
 }
 
-async function buildFirst(
+type DatabaseResult = Pick<BuildResult, 'database' | 'builder'>;
+
+/** Builds the database of the first member, and copies it for the others. */
+async function buildDatabases(
   request: BuildRequest,
-  { name, reason, binary }: ChosenBuilder,
-  staging: Staging,
+  chosen: ChosenBuilder,
+  [first, ...others]: readonly Staging[],
   context: RestoreContext,
-): Promise<Pick<BuildResult, 'database' | 'builder'>> {
-  const built = binary === undefined ? reason : await tryEtcdutl(request, binary, staging, context);
-  if (typeof built !== 'string') return { database: built, builder: { name, reason } };
-  if (binary !== undefined) context.logger.info({ reason: built }, 'building the database without etcdutl');
-  const database = await buildDatabase({ ...request, path: staging.database }, context);
-  return { database, builder: { name: 'native', reason: built } };
+): Promise<DatabaseResult> {
+  if (first === undefined) throw noMemberError();
+  const built = await buildFirst(request, chosen, first, context);
+  crashPoint('restore-database');
+  await copyDatabase(first, others, built.database.bytes, context);
+  return built;
 }
 
-/** @returns the reason if the native builder must take over. If the user requested etcdutl, throws instead */
-async function tryEtcdutl(
+async function buildFirst(
   request: BuildRequest,
-  binary: string,
+  chosen: ChosenBuilder,
   staging: Staging,
   context: RestoreContext,
-): Promise<BuiltDatabase | string> {
+): Promise<DatabaseResult> {
+  let { reason } = chosen;
+  if (chosen.binary !== undefined) {
+    const outcome = await tryEtcdutl(request, chosen.binary, staging, context);
+    if (outcome.kind === 'built') return { database: outcome.database, builder: { name: chosen.name, reason } };
+    reason = outcome.reason;
+    context.logger.info({ reason }, 'building the database without etcdutl');
+  }
+  const database = await buildDatabase({ ...request, path: staging.database }, context);
+  return { database, builder: { name: 'native', reason } };
+}
+
+type EtcdutlOutcome =
+  | { readonly kind: 'built'; readonly database: BuiltDatabase }
+  | { readonly kind: 'use-native'; readonly reason: string };
+
+/** If the user requested etcdutl, throws instead of leaving the work to the native builder. */
+async function tryEtcdutl(request: BuildRequest, binary: string, staging: Staging, context: RestoreContext): Promise<EtcdutlOutcome> {
   const required = request.builder === 'etcdutl';
   try {
     const built = await buildWithEtcdutl(request, binary, staging, context);
-    if (required && typeof built === 'string') throw cannotBuild(built);
-    return built;
+    if (typeof built !== 'string') return { kind: 'built', database: built };
+    if (required) throw cannotBuild(built);
+    return { kind: 'use-native', reason: built };
   } catch (error) {
     // Fall back only if etcdutl itself failed: a damaged backup would also fail with the native builder.
     const isToolError = error instanceof WardenError && (error.code === 'failed' || error.code === 'timeout');
     if (required || !isToolError || context.signal.aborted) throw error;
-    return error.message;
+    return { kind: 'use-native', reason: error.message };
   }
 }
 
 /** All members start from the same bytes. File systems with reflinks share them, so the copies initially use no space. */
-async function copyDatabase([first, ...others]: readonly Staging[], bytes: number, { signal, progress }: RestoreContext): Promise<void> {
+async function copyDatabase(
+  first: Staging,
+  others: readonly Staging[],
+  bytes: number,
+  { signal, progress }: RestoreContext,
+): Promise<void> {
   for (const { database, location } of others) {
     signal.throwIfAborted();
     progress({ step: 'copy', subject: location.target.member, totalBytes: bytes });
     try {
-      await copyFile(first!.database, database, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
+      await copyFile(first.database, database, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
     } catch (error) {
       throw await diskError(error, 'copy the database to', database, bytes);
     }
   }
 }
 
+interface PublishedTarget {
+  readonly location: TargetLocation;
+  readonly result: Published;
+}
+
 /** Ignores the abort signal: publishing takes only a few renames, and a partial result would be useless. */
-async function publishAll(stagings: readonly Staging[], record: Buffer, { now }: RestoreContext): Promise<readonly Published[]> {
+async function publishAll(stagings: readonly Staging[], record: Buffer, { now }: RestoreContext): Promise<readonly PublishedTarget[]> {
   const time = now();
-  const published: Published[] = [];
+  const published: PublishedTarget[] = [];
   try {
-    for (const staging of stagings) published.push(await publish(staging, record, time));
+    for (const staging of stagings) {
+      const result = await publish(staging, record, time);
+      published.push({ location: staging.location, result });
+    }
   } catch (thrown) {
     let error = asError(thrown);
-    for (const each of published.toReversed()) error = await each.undo(error);
+    for (const { result } of published.toReversed()) error = await result.undo(error);
     throw error;
   }
-  for (const each of published) await each.finish();
+  for (const { result } of published) await result.finish();
   return published;
+}
+
+function builtTargetOf({ location, result }: PublishedTarget): BuildResult['targets'][number] {
+  const { target, data, recordPath } = location;
+  const stayed = data.staying.map((name) => join(data.path, name));
+  return { ...target, kept: result.kept, stayed, rollback: result.rollback, record: recordPath };
 }
 
 function recordOf({ source, cluster, attempt, content, minor }: BuildRequest, database: BuiltDatabase, time: Date): RestoreRecord {

@@ -1,13 +1,20 @@
 import { describe, expect, test } from 'vitest';
 import type { StoredMember } from '../mvcc/members.ts';
-import { membersFromBackup, requireNamedMembers, resolveMembers, resolveTargets, type MemberOptions } from './targets.ts';
+import {
+  membersFromBackup,
+  requireLocalMember,
+  requireNamedMembers,
+  resolveMembers,
+  resolveTargets,
+  type MemberOptions,
+} from './targets.ts';
 
 const THREE = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://[2001:db8::3]:2380';
 const members = (memberOptions: Partial<MemberOptions>): ReturnType<typeof resolveMembers> =>
-  resolveMembers({ initialCluster: undefined, members: [], advertised: undefined, planOnly: false, ...memberOptions });
+  resolveMembers({ initialCluster: undefined, members: [], advertised: undefined, ...memberOptions });
 
 describe('the members of the backup', () => {
-  const memberOptions: MemberOptions = { initialCluster: undefined, members: [], advertised: undefined, planOnly: true };
+  const memberOptions: MemberOptions = { initialCluster: undefined, members: [], advertised: undefined };
   const stored = (name: string, isLearner = false): StoredMember => ({
     id: 1n,
     name,
@@ -23,7 +30,6 @@ describe('the members of the backup', () => {
 
   test('are not used if members are specified, or if a name is unusable or duplicated', () => {
     expect(membersFromBackup({ ...memberOptions, initialCluster: THREE }, [stored('m1')])).toBeUndefined();
-    expect(membersFromBackup({ ...memberOptions, planOnly: false }, [stored('m1')])).toBeUndefined();
     for (const names of [[], [''], ['a=b'], ['m1', 'm1']])
       expect(
         membersFromBackup(
@@ -34,7 +40,7 @@ describe('the members of the backup', () => {
   });
 
   test('must be listed again for --member all, which would otherwise create a single new member', () => {
-    const all = { ...memberOptions, planOnly: false, members: ['all'] };
+    const all = { ...memberOptions, members: ['all'] };
     const three = ['m1', 'm2', 'm3'].map((name) => stored(name));
     const hint = 'to keep the previous addresses, use: --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380';
     expect(() => requireNamedMembers(all, three)).toThrow(expect.objectContaining({ code: 'usage', hint }));
@@ -61,14 +67,14 @@ describe('the members that are restored on this host', () => {
     expect(members({ initialCluster: THREE, members: ['m2', 'm3', 'm2'] }).names).toEqual(['m2', 'm3']);
     expect(members({ initialCluster: THREE, members: ['m2,m3'] }).names).toEqual(['m2', 'm3']);
     expect(members({ initialCluster: THREE, members: ['all'] }).names).toEqual(['m1', 'm2', 'm3']);
-    expect(() => members({ initialCluster: THREE })).toThrow(
+    expect(() => requireLocalMember(members({ initialCluster: THREE }))).toThrow(
       expect.objectContaining({ code: 'usage', hint: expect.stringContaining('m1, m2, m3') as string }),
     );
   });
 
   test('a plan needs no member, and treats only the specified members as local', () => {
-    expect(members({ initialCluster: THREE, planOnly: true }).names).toEqual([]);
-    expect(members({ initialCluster: THREE, planOnly: true, advertised: 'http://10.0.0.1:2380' }).names).toEqual([]);
+    expect(members({ initialCluster: THREE }).names).toEqual([]);
+    expect(members({ initialCluster: THREE, advertised: 'http://10.0.0.1:2380' }).names).toEqual([]);
   });
 
   test('a member that is not in the initial cluster is refused, and the hint lists the members', () => {

@@ -13,8 +13,6 @@ export interface MemberOptions {
   readonly members: readonly string[];
   /** `--initial-advertise-peer-urls` of the restored member. */
   readonly advertised: string | undefined;
-  /** A plan describes all members, so the user need not specify the members of this host. */
-  readonly planOnly: boolean;
 }
 
 export interface ResolvedMembers {
@@ -29,7 +27,7 @@ export interface ResolvedMembers {
  * @returns undefined if the user specified the members, or the members of the backup cannot be used
  */
 export function membersFromBackup(options: MemberOptions, oldMembers: readonly StoredMember[]): MemberOptions | undefined {
-  if (!options.planOnly || options.initialCluster !== undefined || options.advertised !== undefined) return undefined;
+  if (options.initialCluster !== undefined || options.advertised !== undefined) return undefined;
   for (const { name } of votersIn(oldMembers)) refuseControlCharacters(name, 'in the backup, the member name');
   const initialCluster = previousInitialCluster(oldMembers);
   return initialCluster === undefined ? undefined : { ...options, initialCluster };
@@ -43,9 +41,9 @@ function previousInitialCluster(oldMembers: readonly StoredMember[]): string | u
 }
 
 /** Without `--initial-cluster`, `all` would be a single new member, although the user expects the members of the backup. */
-export function requireNamedMembers({ initialCluster, members, planOnly }: MemberOptions, oldMembers: readonly StoredMember[]): void {
+export function requireNamedMembers({ initialCluster, members }: MemberOptions, oldMembers: readonly StoredMember[]): void {
   const voters = votersIn(oldMembers).length;
-  if (initialCluster !== undefined || planOnly || voters < 2 || !members.includes('all')) return;
+  if (initialCluster !== undefined || voters < 2 || !members.includes('all')) return;
   throw usageError(
     `--member all needs --initial-cluster: the backup is from a cluster of ${voters} members, and their new addresses are unknown`,
     `to keep the previous addresses, use: ${command('--initial-cluster', previousInitialCluster(oldMembers) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
@@ -102,11 +100,6 @@ export function resolveMembers(options: MemberOptions): ResolvedMembers {
   );
   const all = [...initialCluster.keys()];
   const names = given.includes('all') || (given.length === 0 && all.length === 1) ? all : given;
-  if (names.length === 0 && !options.planOnly)
-    throw usageError(
-      `no member was specified, and the cluster has ${all.length} members`,
-      `give --member with one of ${all.join(', ')}, or with \`all\`; --plan prints the commands for each host`,
-    );
   const unknown = names.find((name) => !initialCluster.has(name));
   if (unknown !== undefined)
     throw usageError(
@@ -115,6 +108,16 @@ export function resolveMembers(options: MemberOptions): ResolvedMembers {
     );
   if (advertised !== undefined && names.length > 0) requireAdvertised(initialCluster, names, advertised);
   return { initialCluster, names };
+}
+
+/** A restore must know which members to build on this host. A plan need not, because it describes all members. */
+export function requireLocalMember({ initialCluster, names }: ResolvedMembers): void {
+  if (names.length > 0) return;
+  const all = [...initialCluster.keys()];
+  throw usageError(
+    `no member was specified, and the cluster has ${all.length} members`,
+    `give --member with one of ${all.join(', ')}, or with \`all\`; --plan prints the commands for each host`,
+  );
 }
 
 /** etcdutl also rejects this. With different URLs, the member would get a different ID than the other members expect. */

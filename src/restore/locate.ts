@@ -8,12 +8,13 @@ import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQ
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
 import { refused } from '../restore-build/errors.ts';
-import type { PlanTarget } from '../restore-plan/types.ts';
+import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
 import { type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from '../restore-build/targets.ts';
 import type { BuildTarget, NewCluster } from '../restore-build/types.ts';
 
 export interface LocationOptions {
-  readonly members: Pick<MemberOptions, 'planOnly' | 'initialCluster' | 'advertised'>;
+  readonly purpose: RestorePurpose;
+  readonly members: Pick<MemberOptions, 'initialCluster' | 'advertised'>;
   /** May contain `{member}`. Undefined means the default of etcdutl or of the platform. */
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
@@ -35,15 +36,14 @@ export interface OldCluster extends Pick<PlatformQuery, 'instances'> {
   readonly sourceDir: string | undefined;
 }
 
-export type PlannedTarget = PlanTarget & { readonly here: boolean };
-
 export interface Locations {
   readonly platform: DetectedPlatform;
   /** @throws WardenError `usage` if two of the members would share a directory */
   readonly targetsOf: (names: readonly string[]) => BuildTarget[];
   /** Set if the directory to replace is in doubt, and no flag names one. */
   readonly doubt: WardenError | undefined;
-  readonly notes: readonly string[];
+  /** What a plan for hosts must say about the directories. */
+  readonly planNotes: readonly string[];
 }
 
 const DNS_TIMEOUT_MS = 2_000;
@@ -54,45 +54,65 @@ export async function locateMembers(
   cluster: NewCluster,
   signal: AbortSignal,
 ): Promise<Locations> {
-  const { directory, members: given } = options;
-  const named = options.dataDir ?? (options.foundIn === undefined ? old.sourceDir : undefined);
-  const isListed = given.planOnly || given.initialCluster !== undefined || given.advertised !== undefined;
-  // The new members count too: their hosts may be set up already, or this restore may have run before.
-  const planned = (isListed ? cluster.members : []).map((member) => ({
-    ...member,
-    clientUrls: old.members.find(({ name, peerUrls }) => name === member.name && haveSameUrls(peerUrls, member.peerUrls))?.clientUrls ?? [],
-  }));
-  const platform = await detectPlatform(
-    {
-      ...old,
-      clusterIds: old.clusterIds.length === 0 ? [] : [...old.clusterIds, hex(cluster.clusterId)],
-      members: [...old.members, ...planned],
-      platform: options.platform,
-      dataDirs: named === undefined ? [] : cluster.members.map(({ name }) => expand(named, name, directory)),
-    },
-    signal,
-  );
-  // Like etcdutl, a restore writes to NAME.etcd. Only a plan, which writes nothing, and kubeadm use etcd's own directory.
-  const usesHost = options.dataDir === undefined && (given.planOnly || platform.platform === 'kubeadm');
-  const fallback = (usesHost ? fallbackOf(platform, options.foundIn) : undefined) ?? { dataDir: `${PLACEHOLDER}.etcd`, walDir: undefined };
-  const patternsFor = (name: string): DiskLocation => {
-    const own = platform.local?.find(({ member, dataDir }) => member === name && dataDir !== undefined);
-    if (options.dataDir !== undefined) {
-      // A plan must replace the WAL too, or etcd would start the restored database with the old log.
-      const known = patternsOf(own ?? platform, own === undefined);
-      const isSame = given.planOnly && known !== undefined && expand(known.dataDir, name, '/') === expand(options.dataDir, name, directory);
-      return { dataDir: options.dataDir, walDir: options.walDir ?? (isSame ? known.walDir : undefined) };
-    }
-    const found = (usesHost && own !== undefined ? patternsOf(own, false) : undefined) ?? fallback;
-    return { dataDir: found.dataDir, walDir: options.walDir ?? found.walDir };
-  };
-  const needsDirectory = usesHost && PLATFORM_TABLE[platform.platform].rancher === undefined;
+  const platform = await detectPlatform(platformQueryOf(options, old, cluster), signal);
+  const needsDirectory = usesEtcdDirectories(options, platform) && PLATFORM_TABLE[platform.platform].rancher === undefined;
+  const isDirectoryUnknown = needsDirectory && fallbackOf(platform, options.foundIn) === undefined;
   return {
     platform,
-    targetsOf: (names) => resolveTargets(names, patternsFor, directory),
+    targetsOf: (names) => resolveTargets(names, (name) => directoriesOf(name, options, platform), options.directory),
     doubt: needsDirectory && platform.doubt ? refused(platform.doubt.message, platform.doubt.hint) : undefined,
-    notes: given.planOnly ? notesOf(platform, needsDirectory && fallbackOf(platform, options.foundIn) === undefined) : [],
+    planNotes: notesOf(platform, isDirectoryUnknown),
   };
+}
+
+/** Describes the cluster, so that its etcd can be told from others on this host. */
+function platformQueryOf(options: LocationOptions, old: OldCluster, cluster: NewCluster): PlatformQuery {
+  const { purpose, members, directory } = options;
+  const givenSourceDir = options.foundIn === undefined ? old.sourceDir : undefined;
+  const givenDir = options.dataDir ?? givenSourceDir;
+  // The new members count too: their hosts may be set up already, or this restore may have run before.
+  const hasAddresses = isPlan(purpose) || members.initialCluster !== undefined || members.advertised !== undefined;
+  const newMembers = cluster.members.map((member) => ({
+    ...member,
+    clientUrls: oldClientUrlsOf(member.name, member.peerUrls, old.members) ?? [],
+  }));
+  return {
+    ...old,
+    clusterIds: old.clusterIds.length === 0 ? [] : [...old.clusterIds, hex(cluster.clusterId)],
+    members: hasAddresses ? [...old.members, ...newMembers] : old.members,
+    platform: options.platform,
+    dataDirs: givenDir === undefined ? [] : cluster.members.map(({ name }) => expand(givenDir, name, directory)),
+  };
+}
+
+/** Like etcdutl, a restore writes to NAME.etcd. Only a plan, which writes nothing, and kubeadm use etcd's own directories. */
+function usesEtcdDirectories({ dataDir, purpose }: LocationOptions, { platform }: DetectedPlatform): boolean {
+  if (dataDir !== undefined) return false;
+  return isPlan(purpose) || platform === 'kubeadm';
+}
+
+/** @returns paths that may contain `{member}` */
+function directoriesOf(name: string, options: LocationOptions, platform: DetectedPlatform): DiskLocation {
+  const { dataDir, walDir } = options;
+  const own = platform.local?.find((setup) => setup.member === name && setup.dataDir !== undefined);
+  const known = patternsOf(own ?? platform, own === undefined);
+
+  if (dataDir === undefined) {
+    const ofEtcd = known ?? fallbackOf(platform, options.foundIn);
+    if (ofEtcd === undefined || !usesEtcdDirectories(options, platform)) return { dataDir: `${PLACEHOLDER}.etcd`, walDir };
+    return { dataDir: ofEtcd.dataDir, walDir: walDir ?? ofEtcd.walDir };
+  }
+  // A plan for etcd's own directory must replace its WAL too, or etcd would start the restored database with the old log.
+  if (isPlan(options.purpose) && known !== undefined) {
+    const isEtcdDirectory = expand(known.dataDir, name, '/') === expand(dataDir, name, options.directory);
+    if (isEtcdDirectory) return { dataDir, walDir: walDir ?? known.walDir };
+  }
+  return { dataDir, walDir };
+}
+
+/** If the peer URLs of a member have changed, its old client URLs are no longer valid either. */
+function oldClientUrlsOf(name: string, peerUrls: readonly string[], oldMembers: readonly StoredMember[]): readonly string[] | undefined {
+  return oldMembers.find((old) => old.name === name && haveSameUrls(old.peerUrls, peerUrls))?.clientUrls;
 }
 
 function expand(pattern: string, member: string, directory: string): string {
@@ -142,8 +162,7 @@ export function planTargets(
       const own = platform.local?.find((each) => each.member === member);
       const here =
         names.includes(member) || own !== undefined || (await resolvesToThisHost(urls[0]!, { signal, timeoutMs: DNS_TIMEOUT_MS }));
-      // If the peer URLs have changed, the old client URLs are no longer valid either.
-      const clientUrls = oldMembers.find(({ name, peerUrls }) => name === member && haveSameUrls(peerUrls, urls))?.clientUrls;
+      const clientUrls = oldClientUrlsOf(member, urls, oldMembers);
       const { dataDir, inside } = own ?? platform;
       return {
         ...target,

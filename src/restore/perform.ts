@@ -35,22 +35,23 @@ export async function performRestore(
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);
-  const unmatched = (built.database.unmatched ?? []).map((prefix) => `no key in the backup starts with ${displayKey(prefix)}`);
-  const skipped = (built.database.source.skipped ?? []).map(
-    (message) => `${message}. \`${command('etcd-warden', 'verify', prepared.request.source.name)}\` checks it`,
-  );
+  const { source, cluster } = prepared.request;
   return {
     built,
     loss,
     announced,
-    warnings: [
-      ...skipped,
-      ...(built.database.source.doubts ?? []),
-      ...unmatched,
-      ...warnings,
-      ...localPeerUrlWarnings(prepared.request.cluster),
-    ],
+    warnings: [...buildWarnings(built, source.name), ...warnings, ...localPeerUrlWarnings(cluster)],
   };
+}
+
+function buildWarnings({ database }: BuildResult, sourceName: string): string[] {
+  const { skipped = [], doubts = [] } = database.source;
+  const { unmatched = [] } = database;
+  return [
+    ...skipped.map((message) => `${message}. \`${command('etcd-warden', 'verify', sourceName)}\` checks it`),
+    ...doubts,
+    ...unmatched.map((prefix) => `no key in the backup starts with ${displayKey(prefix)}`),
+  ];
 }
 
 /** Without a peer URL the member gets etcd's default, which is then stored in the database. */

@@ -67,7 +67,7 @@ async function exportMemberData(invocation: RestoreInvocation, reference: string
   const { context, output, loaded } = invocation;
   const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([
-    import('../../restore/prepare.ts'),
+    import('../../restore/prepare/open-member.ts'),
     import('../../backup/transfer/export-point-in-time.ts'),
   ]);
   const location = {

@@ -20,7 +20,8 @@ describe('restore flags', () => {
     expect(parse({}, undefined, 'latest')).toEqual({
       source: { reference: 'latest', latest: false, at: undefined, revision: undefined },
       store: undefined,
-      members: { initialCluster: undefined, members: [], advertised: undefined, planOnly: false },
+      members: { initialCluster: undefined, members: [], advertised: undefined },
+      purpose: { kind: 'restore' },
       token: undefined,
       attempt: 1,
       dataDir: undefined,
@@ -46,14 +47,15 @@ describe('restore flags', () => {
   });
 
   test('etcdutl flags are accepted', () => {
-    const { members, token } = parse({
+    const { members, token, purpose } = parse({
       name: ['m1'],
       member: ['m2'],
       initialClusterToken: 'mine',
       initialAdvertisePeerUrls: 'http://a:1',
       plan: true,
     });
-    expect(members).toMatchObject({ members: ['m2', 'm1'], advertised: 'http://a:1', planOnly: true });
+    expect(members).toMatchObject({ members: ['m2', 'm1'], advertised: 'http://a:1' });
+    expect(purpose).toEqual({ kind: 'host-plan' });
     expect(token).toBe('mine');
   });
 

@@ -25,23 +25,16 @@ const TYPICAL_BUMP = 1_000_000_000n;
 export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): RestoreOptions {
   const { options } = given;
   const settings = cluster?.restore;
-  const file = snapshotFileOf(given);
-  const revision = revisionOption(given, 'revision');
   const etcdutl = options.etcdutl ?? settings?.etcdutl;
-  const member = memberDirectory(given, cluster, stateDir);
+  const writesNothing = options.plan === true || options.preview === true;
   return {
-    source:
-      member !== undefined
-        ? { member, revision }
-        : file === undefined
-          ? { reference: given.arguments[0], latest: options.latest === true, at: options.at, revision }
-          : { file, revision },
+    purpose: { kind: writesNothing ? 'host-plan' : 'restore' },
+    source: parseSource(given, cluster, stateDir),
     store: options.store,
     members: {
       initialCluster: options.initialCluster?.join(',') || settings?.initialCluster,
       members: [...(options.member ?? []), ...(options.name ?? [])],
       advertised: options.initialAdvertisePeerUrls,
-      planOnly: options.plan === true || options.preview === true,
     },
     token: tokenOf(given),
     attempt: numberOption(given, 'attempt', 1) ?? 1,
@@ -63,6 +56,15 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
     acceptSuspect: options.acceptSuspect === true,
     skipHashCheck: options.skipHashCheck === true,
   };
+}
+
+function parseSource(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): RestoreOptions['source'] {
+  const file = snapshotFileOf(given);
+  const revision = revisionOption(given, 'revision');
+  const member = memberDirectory(given, cluster, stateDir);
+  if (member !== undefined) return { member, revision };
+  if (file !== undefined) return { file, revision };
+  return { reference: given.arguments[0], latest: given.options.latest === true, at: given.options.at, revision };
 }
 
 /** @throws WardenError `usage` */

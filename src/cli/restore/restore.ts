@@ -26,42 +26,60 @@ import { restoredJson, restoredText } from './restored.ts';
 const NO_BACKUPS = { stores: [], catalog: undefined };
 
 export async function restore(invocation: RestoreInvocation): Promise<CommandResult> {
-  const pods = isStatefulSetPlan(invocation) ? await (await import('./statefulset.ts')).readStatefulSet(invocation) : undefined;
-  const loadInputs = async (
-    settings: ClusterConfig | undefined,
-    backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>,
-  ): Promise<RestoreInputs> => ({
+  const pods = await readStatefulSetIfPlanned(invocation);
+  const { fromDataDir, onto } = invocation.options;
+  const isFile = snapshotFileOf(invocation) !== undefined;
+  const isMemberDataOnly = fromDataDir !== undefined && onto === undefined;
+  if (isFile || isMemberDataOnly) return runWithoutStores(invocation, pods);
+  return runWithStores(invocation, pods);
+}
+
+/** The stores are opened later, and only if a member's database turns out to be damaged. */
+async function runWithoutStores(invocation: RestoreInvocation, pods: RestoreCall['pods']): Promise<CommandResult> {
+  const settings = settingsForFile(invocation.loaded);
+  const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
+  return dispatch({ invocation, settings, inputs: { ...inputs, withBackups: backupsOnDemand(invocation) }, pods });
+}
+
+async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['pods']): Promise<CommandResult> {
+  let isListed = false;
+  try {
+    return await withCatalog(
+      invocation,
+      async (backupSource) => {
+        isListed = true;
+        const { stores, settings, catalog } = backupSource;
+        storesNamed(invocation, stores); // rejects an unknown --store
+        return withChangeStores(invocation, backupSource, async (changeStores) => {
+          const inputs = await loadInputs(invocation, settings, { stores, catalog, changeStores });
+          return dispatch({ invocation, settings, inputs, pods });
+        });
+      },
+      { quick: true, signed: true },
+    );
+  } catch (error) {
+    const isListingError = !isListed && error instanceof WardenError && error.code !== 'interrupted';
+    if (!isListingError || invocation.options.plan !== true) throw error;
+    // Plan without the stores: a member may still have the data.
+    const settings = settingsForFile(invocation.loaded);
+    const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
+    return dispatch({ invocation, settings, inputs, pods }, error);
+  }
+}
+
+async function loadInputs(
+  invocation: RestoreInvocation,
+  settings: ClusterConfig | undefined,
+  backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>,
+): Promise<RestoreInputs> {
+  const mayPrompt = !invocation.json && invocation.options.yes !== true;
+  return {
     ...backups,
     identities: await loadIdentities(settings),
     access: settings && accessOf(settings),
     isDetected: invocation.loaded.local !== undefined,
-    ask: invocation.json || invocation.options.yes === true ? undefined : invocation.prompt,
-  });
-  const { fromDataDir, onto } = invocation.options;
-  if (snapshotFileOf(invocation) !== undefined || (fromDataDir !== undefined && onto === undefined)) {
-    const settings = settingsForFile(invocation.loaded);
-    const inputs = { ...(await loadInputs(settings, NO_BACKUPS)), withBackups: backupsOnDemand(invocation) };
-    return dispatch({ invocation, settings, inputs, pods });
-  }
-  let isListed = false;
-  const fromBackups = withCatalog(
-    invocation,
-    async (backupSource) => {
-      isListed = true;
-      const { stores, settings, catalog } = backupSource;
-      storesNamed(invocation, stores);
-      return withChangeStores(invocation, backupSource, async (changeStores) =>
-        dispatch({ invocation, settings, inputs: await loadInputs(settings, { stores, catalog, changeStores }), pods }),
-      );
-    },
-    { quick: true, signed: true },
-  );
-  return fromBackups.catch(async (error: unknown) => {
-    // Even without a store, a member may still have the data.
-    if (isListed || invocation.options.plan !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
-    const settings = settingsForFile(invocation.loaded);
-    return dispatch({ invocation, settings, inputs: await loadInputs(settings, NO_BACKUPS), pods }, error);
-  });
+    ask: mayPrompt ? invocation.prompt : undefined,
+  };
 }
 
 /** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
@@ -110,9 +128,11 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */
-function isStatefulSetPlan(invocation: RestoreInvocation): boolean {
+async function readStatefulSetIfPlanned(invocation: RestoreInvocation): Promise<RestoreCall['pods']> {
   const { options, loaded } = invocation;
-  if (options.plan !== true) return false;
+  if (options.plan !== true) return undefined;
   const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform;
-  return options.manifest !== undefined || platform === 'statefulset';
+  if (options.manifest === undefined && platform !== 'statefulset') return undefined;
+  const { readStatefulSet } = await import('./statefulset.ts');
+  return readStatefulSet(invocation);
 }

@@ -149,7 +149,7 @@ function optionsForPods(restoreOptions: RestoreOptions, set: EtcdStatefulSet, { 
     platform: 'statefulset',
     members: { ...restoreOptions.members, initialCluster },
     etcdVersion: restoreOptions.etcdVersion ?? set.release,
-    inPods: targetsOf(members),
+    purpose: { kind: 'pod-plan', targets: targetsOf(members) },
   };
 }
 

@@ -4,7 +4,8 @@ import { WardenError } from '../../errors.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import type { LogApplier } from '../../member-data/data-dir-source.ts';
 import { reconstructionText } from '../../member-data/reconstruction.ts';
-import { type BackupInputs, openMember } from '../prepare.ts';
+import { openMember } from '../prepare/open-member.ts';
+import type { BackupInputs } from '../prepare/types.ts';
 import { factsOf } from './collect.ts';
 import type { DataSource } from './types.ts';
 

@@ -34,7 +34,7 @@ export async function chooseData(
 ): Promise<DataChoice> {
   if ('member' in options.source) return { kind: 'requested', ranked: undefined, options: withMember(options, options.source.member) };
   // The restore Jobs of a StatefulSet read backups, not disks.
-  const isForPods = options.inPods !== undefined;
+  const isForPods = options.purpose.kind === 'pod-plan';
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
   // A plan must not stop a cluster for a disk that turns out to be damaged.
   const check = isForPods ? undefined : (disk: DataSource) => checkDisk(disk, search.applier, inputs, context);

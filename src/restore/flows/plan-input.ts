@@ -3,7 +3,8 @@ import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
-import type { PlanInput, PlanSource } from '../../restore-plan/types.ts';
+import type { PlanInput, PlanSource, PlanStore } from '../../restore-plan/types.ts';
+import type { Store } from '../../store/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare.ts';
 
 /** The flags that the commands in a plan repeat. */
@@ -46,7 +47,7 @@ export function planInputOf(
     settings: platform.settings,
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
-    endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.foreign.includes(endpoint)),
+    endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),
     owner: options.owner,
     acceptSuspect: options.acceptSuspect,
     skipHashCheck: options.skipHashCheck && request.source.backup === undefined,
@@ -56,38 +57,68 @@ export function planInputOf(
   };
 }
 
-function planSource(options: RestoreOptions, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
-  const { backup, name, databaseBytes, kubernetes, encrypted } = request.source;
-  const manifest = backup?.manifest;
-  const storesWithCopy = backup?.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present').map(({ store }) => store);
+function planSource(options: RestoreOptions, prepared: PreparedRestore, { stores }: RestoreInputs): PlanSource {
+  const { chosen } = prepared;
+  const { backup } = prepared.request.source;
+  const snapshot = describeSnapshot(prepared, options.directory);
+  if (backup === undefined) return snapshot;
+
+  // Add what the catalog knows. The manifest has the revisions even if the first pages could not be read.
+  const { manifest } = backup;
   return {
-    kind: backup === undefined ? 'file' : 'backup',
-    name: backup?.id ?? resolve(options.directory, name),
-    time: manifest?.time,
+    ...snapshot,
+    kind: 'backup',
+    name: backup.id,
+    time: manifest.time,
     askedTime: chosen?.requested?.time,
-    cluster: backup?.cluster,
-    revision: manifest?.revision ?? (summary && String(summary.head.revision)),
-    compactRevision: manifest?.compactRevision ?? (summary && String(summary.head.compactRevision)),
+    cluster: backup.cluster,
+    revision: manifest.revision,
+    compactRevision: manifest.compactRevision,
+    storedBytes: manifest.stored.bytes,
+    etcdVersion: manifest.etcdVersion,
+    suspect: backup.suspect,
+    ...(manifest.files === undefined ? {} : { files: manifest.files }),
+    ...(manifest.kubernetes === undefined ? {} : { apiServer: manifest.kubernetes }),
+    ...(chosen?.leftOut === undefined ? {} : { leftOut: chosen.leftOut }),
+    stores: storesWithCopy(backup, stores, chosen),
+  };
+}
+
+/** Describes the source as a file, of which only the contents are known. */
+function describeSnapshot({ request, summary }: PreparedRestore, directory: string): PlanSource {
+  const { name, databaseBytes, kubernetes, encrypted } = request.source;
+  const head = summary?.head;
+  return {
+    kind: 'file',
+    name: resolve(directory, name),
+    time: undefined,
+    askedTime: undefined,
+    cluster: undefined,
+    revision: head?.revision.toString(),
+    compactRevision: head?.compactRevision.toString(),
     databaseBytes,
-    storedBytes: manifest?.stored.bytes,
-    etcdVersion: manifest?.etcdVersion,
+    storedBytes: undefined,
+    etcdVersion: undefined,
     kubernetes,
     auth: summary?.auth,
-    suspect: backup?.suspect,
-    alarms: [...new Set(summary?.head.alarms.map(({ type }) => type))],
+    suspect: undefined,
+    alarms: [...new Set(head?.alarms.map(({ type }) => type))],
     encrypted,
-    ...(manifest?.files === undefined ? {} : { files: manifest.files }),
-    ...(manifest?.kubernetes === undefined ? {} : { apiServer: manifest.kubernetes }),
-    ...(chosen?.leftOut === undefined ? {} : { leftOut: chosen.leftOut }),
-    stores: stores
-      .filter((store) => storesWithCopy?.includes(store.name))
-      .map((store) => ({
-        name: store.name,
-        address: store.location,
-        local: store.kind === 'local',
-        objects: [...objectsOf(chosen?.recoveryPoint?.backup ?? backup!), ...segmentsOn(store.name, chosen)],
-      })),
+    stores: [],
   };
+}
+
+function storesWithCopy(backup: Backup, stores: readonly Store[], chosen: PreparedRestore['chosen']): PlanStore[] {
+  const completeCopies = backup.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present');
+  const base = chosen?.recoveryPoint?.backup ?? backup;
+  return stores
+    .filter(({ name }) => completeCopies.some((copy) => copy.store === name))
+    .map((store) => ({
+      name: store.name,
+      address: store.location,
+      local: store.kind === 'local',
+      objects: [...objectsOf(base), ...segmentsOn(store.name, chosen)],
+    }));
 }
 
 function objectsOf({ cluster, id, manifest }: Backup): string[] {

@@ -1,6 +1,8 @@
 /** Plans a restore for all hosts. Nothing is changed. */
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
+import type { DataDirOptions } from '../../member-data/data-dir-source.ts';
+import type { Survivor } from '../../member-data/survivor.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
@@ -11,7 +13,7 @@ import { planRestore } from '../../restore-plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore-plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
 import type { Preview } from '../preview/preview.ts';
-import { inspectOldData } from './old-data.ts';
+import { inspectOldData, type OldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
 
@@ -48,35 +50,53 @@ export async function runPlan(
   const prepared = await prepareRestore(options, inputs, context);
   try {
     if (prepared.doubt !== undefined) throw prepared.doubt;
-    const { platform } = prepared.platform;
     const old = await inspectOldData(prepared, inputs, context.signal);
-    const [foreign] = old.warnings;
-    const replacesHosts = options.inPods === undefined && PLATFORM_TABLE[platform].rancher === undefined;
-    if (foreign !== undefined && replacesHosts && options.dataDir === undefined)
-      throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
+    const isRancher = PLATFORM_TABLE[prepared.platform.platform].rancher !== undefined;
+    const replacesHostDirectories = options.purpose.kind === 'host-plan' && !isRancher;
+    if (replacesHostDirectories) refuseForeignData(old, options);
+
     const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
-    const found = await planning.findWarnings(prepared.request.source.backup);
-    const plan = await completePlan(input, [...(replacesHosts ? absentMembersOf(prepared, input, inputs) : []), ...old.warnings, ...found]);
-    if (!('member' in options.source))
-      return { prepared, plan, preview: await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context) };
-    const { path, walDir, etcd, salvage, onto = prepared.survivor?.reconstruction?.backup } = options.source.member;
-    const { storeFlags, ...commands } = planning.survivorCommands(platform);
-    // A salvage takes older versions of lost keys from the backups.
-    const mayNeedStores = onto !== undefined || (inputs.catalog !== undefined && salvage !== undefined);
-    const ontoFlags = [
-      ...(onto === undefined ? [] : ['--onto', onto]),
-      ...(salvage ? ['--salvage'] : []),
-      ...(mayNeedStores ? storeFlags : []),
-    ];
-    const survivor = { ...prepared.survivor!, ...commands, dataDir: path, walDir, etcd, onto: ontoFlags };
-    return {
-      prepared,
-      plan: { ...withSurvivor(plan, survivor), ...(options.isTokenGenerated === true ? { tokenGenerated: true } : {}) },
-      preview: undefined,
-    };
+    const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
+    const memberWarnings = replacesHostDirectories ? absentMembersOf(prepared, input, inputs) : [];
+    const plan = await completePlan(input, [...memberWarnings, ...old.warnings, ...backupWarnings]);
+
+    if ('member' in options.source && prepared.survivor !== undefined) {
+      const commands = planning.survivorCommands(prepared.platform.platform);
+      const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs);
+      const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
+      return { prepared, plan: { ...withSurvivor(plan, survivor), ...token }, preview: undefined };
+    }
+    const preview = await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
+    return { prepared, plan, preview };
   } finally {
     await prepared.close();
   }
+}
+
+/** A plan replaces the data of a different cluster only in a directory that the operator has named. */
+function refuseForeignData(old: OldData, { dataDir }: RestoreOptions): void {
+  const [foreign] = old.warnings;
+  if (foreign === undefined || dataDir !== undefined) return;
+  throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
+}
+
+/** Adds the paths and flags with which the plan exports a member's data. */
+function plannedSurvivorOf(
+  survivor: Survivor,
+  member: DataDirOptions,
+  { storeFlags, ...commands }: SurvivorCommands,
+  { catalog }: RestoreInputs,
+): PlannedSurvivor {
+  const base = member.onto ?? survivor.reconstruction?.backup;
+  const maySalvage = member.salvage !== undefined;
+  // A salvage takes older versions of lost keys from the backups.
+  const mayNeedStores = base !== undefined || (maySalvage && catalog !== undefined);
+
+  const flags: string[] = [];
+  if (base !== undefined) flags.push('--onto', base);
+  if (maySalvage) flags.push('--salvage');
+  if (mayNeedStores) flags.push(...storeFlags);
+  return { ...survivor, ...commands, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
 }
 
 function absentMembersOf(

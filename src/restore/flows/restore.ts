@@ -44,22 +44,33 @@ export async function runRestore(
     const { source } = prepared.request;
     const old = await inspectOldData(prepared, inputs, context.signal);
     const warnings = await run.findWarnings(source.backup);
-    const plan = await completePlan(planInputOf(options, prepared, inputs, run.flags, context), [...old.warnings, ...warnings]);
-    const [refusal, ...others] = prepared.refusals;
-    for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
-    if (refusal !== undefined) throw refusal;
+    const planInput = planInputOf(options, prepared, inputs, run.flags, context);
+    const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
+
+    throwFirstRefusal(prepared, run);
     for (const text of [...prepared.notes, ...warnings, ...leaseWarningsOf(source)]) run.note(text);
+
+    // Before existing data is moved aside, show which writes that gives up, and prompt.
     let loss: LossAccount | null = null;
     if (old.paths.length > 0) {
       const { readRestoreLoss } = await import('../loss/prepared.ts');
       loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths }, inputs, context);
-      await run.confirm(old, source.name, await findNewerData(options, inputs, run.search, context), loss);
+      const newer = await findNewerData(options, inputs, run.search, context);
+      await run.confirm(old, source.name, newer, loss);
     }
+
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
     return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings] }, plan };
   } finally {
     await prepared.close();
   }
+}
+
+/** The other refusals become notes, so that the operator can fix all problems at once. */
+function throwFirstRefusal({ refusals }: PreparedRestore, run: RunOptions): void {
+  const [first, ...others] = refusals;
+  for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
+  if (first !== undefined) throw first;
 }
 
 async function findNewerData(

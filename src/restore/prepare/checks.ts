@@ -1,0 +1,116 @@
+/** Checks a restore against the running members, the disks and earlier restores. Collects all refusals, to report them together. */
+import type { JobContext } from '../../context.ts';
+import { WardenError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
+import { chooseBuilder } from '../../restore-build/builder/choose.ts';
+import { isConfirmed } from '../../restore-build/confirmation.ts';
+import { checkTargets } from '../../restore-build/directory/check.ts';
+import { refused } from '../../restore-build/errors.ts';
+import type { BuilderChoice, BuildRequest } from '../../restore-build/types.ts';
+import { findEarlierRestore } from '../earlier-restores.ts';
+import { planTargets } from '../locate.ts';
+import { checkRunningMembers, type RunningCheck } from '../running-members.ts';
+import type { RestoreDraft } from './draft.ts';
+import type { PlannedTarget } from './purpose.ts';
+import { type PurposeRules, rulesFor } from './rules.ts';
+import type { PreparedRestore, RestoreInputs } from './types.ts';
+
+export type CheckedDraft = Pick<PreparedRestore, 'builder' | 'doubt' | 'everyTarget' | 'responding' | 'running' | 'notes' | 'refusals'>;
+
+export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, context: JobContext): Promise<CheckedDraft> {
+  const { options, opened, request, minor } = draft;
+  const { signal } = context;
+  const rules = rulesFor(draft, inputs.access);
+
+  context.progress({ step: 'look', message: 'checking the peer URLs for running members' });
+  const [running, builder, everyTarget, directoryRefusal] = await Promise.all([
+    probeMembers(draft, rules, inputs, signal),
+    predictBuilder(draft, signal),
+    findEveryTarget(draft, signal),
+    checkDirectories(request, rules, signal),
+  ]);
+  const isBlockedByMember = running.refusal !== undefined;
+  const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], acceptances: [] }, {
+    clusterId: hex(request.cluster.clusterId),
+    attempt: request.attempt,
+    // One refusal for the same cluster is enough.
+    running: running.running || isBlockedByMember,
+    tokenGiven: options.token !== undefined,
+    now: context.now(),
+  });
+
+  const refusals = [refuseSuspect(draft), rules.platformRefusal, running.refusal, earlier.refusal, directoryRefusal];
+  return {
+    builder,
+    everyTarget,
+    running,
+    doubt: rules.doubt,
+    responding: running.found.listening === true || isBlockedByMember,
+    refusals: refusals.filter((refusal) => refusal !== undefined),
+    notes: [
+      ...rules.memberNotes,
+      ...(opened.chosen?.notes ?? []),
+      ...rules.locationNotes,
+      ...opened.notes,
+      ...minor.notes,
+      ...earlier.notes,
+      ...running.notes,
+    ],
+  };
+}
+
+function probeMembers(draft: RestoreDraft, rules: PurposeRules, inputs: RestoreInputs, signal: AbortSignal): Promise<RunningCheck> {
+  // Send certificates that were found on this host only to the members of this host's cluster.
+  const isLocalCluster = draft.locations.platform.local !== undefined;
+  const ownPeers = isLocalCluster ? draft.oldMembers.flatMap(({ peerUrls }) => peerUrls) : [];
+  return checkRunningMembers({
+    ...rules.probe,
+    authenticateTo: inputs.isDetected === true ? ownPeers : undefined,
+    ownIds: draft.clusterIds.filter((id) => id !== DEFAULT_CLUSTER_ID),
+    signal,
+  });
+}
+
+function predictBuilder({ request, opened }: RestoreDraft, signal: AbortSignal): Promise<BuilderChoice> {
+  const alarms = opened.summary?.head.alarms ?? [];
+  return chooseBuilder({ ...request, kubernetes: request.source.kubernetes === true, alarms: alarms.length > 0 }, signal);
+}
+
+async function findEveryTarget(draft: RestoreDraft, signal: AbortSignal): Promise<readonly PlannedTarget[]> {
+  const { options, locations, members, oldMembers } = draft;
+  if (options.purpose.kind === 'pod-plan') return options.purpose.targets;
+  return planTargets(locations, members.initialCluster, { names: members.names, oldMembers }, signal);
+}
+
+/** @returns the refusal if a directory cannot be used, or its disk is too small */
+async function checkDirectories(request: BuildRequest, rules: PurposeRules, signal: AbortSignal): Promise<WardenError | undefined> {
+  try {
+    await checkTargets(request.targets, {
+      ...rules.directories,
+      neededBytes: request.source.databaseBytes,
+      needed: request.needed,
+      owner: request.owner,
+      // With `auto`, too little space for etcdutl's plain snapshot file only means that the native builder is used.
+      plainFile: request.builder === 'etcdutl',
+      signal,
+    });
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
+    return error;
+  }
+}
+
+function refuseSuspect({ options, opened }: RestoreDraft): WardenError | undefined {
+  if (options.acceptSuspect) return undefined;
+  const { source, summary } = opened;
+  const { backup, name } = source;
+  const corrupt = !isConfirmed(source) && summary?.head.alarms.some(({ type }) => type === 'CORRUPT') === true;
+  const reason = backup?.suspect ?? (corrupt ? 'the CORRUPT alarm of its cluster was active' : undefined);
+  if (reason === undefined) return undefined;
+  return refused(
+    `${name} is suspect: ${reason}`,
+    'choose another backup from `etcd-warden list`, or restore this one anyway with --accept-suspect',
+  );
+}

@@ -1,0 +1,96 @@
+/** Works out what a restore would build: the identity of the new cluster, and its directories on this host. */
+import { resolve } from 'node:path';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import type { JobContext } from '../../context.ts';
+import { type NeededPath, neededPathsOf } from '../../local-data/other-files.ts';
+import type { Owner } from '../../local-data/owner.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
+import { DEFAULT_REVISION_BUMP } from '../../restore-build/database/revision-bump.ts';
+import { usageError } from '../../restore-build/errors.ts';
+import { deriveToken, newCluster } from '../../restore-build/identity.ts';
+import type { ResolvedMembers } from '../../restore-build/targets.ts';
+import type { BuildRequest, Content } from '../../restore-build/types.ts';
+import type { ChosenMinor } from '../../restore-build/versions.ts';
+import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
+import { lineageOf } from '../old-data.ts';
+import type { OpenedSource } from './open-source.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
+
+export interface ChosenMembers extends ResolvedMembers {
+  readonly origin: 'options' | 'backup';
+}
+
+export interface RestoreChoices {
+  readonly options: RestoreOptions;
+  readonly opened: OpenedSource;
+  readonly members: ChosenMembers;
+  readonly minor: ChosenMinor;
+  readonly owner: Owner | undefined;
+}
+
+/** A restore that has not been checked yet. */
+export interface RestoreDraft extends RestoreChoices, Pick<PreparedRestore, 'request' | 'clusterIds'> {
+  readonly locations: Locations;
+  /** Empty if the first pages of the backup could not be read. */
+  readonly oldMembers: readonly StoredMember[];
+}
+
+export async function draftRestore(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<RestoreDraft> {
+  const { options, opened, members, minor, owner } = choices;
+  const { attempt } = options;
+  const { source } = opened;
+  const { initialCluster } = members;
+
+  // Derive the IDs from the data and the members, so that every host computes the same ones.
+  const content: Content = { ...options.content, bump: bumpFor(options.content, opened), revision: opened.revision };
+  const token = options.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
+  const cluster = newCluster(initialCluster, token);
+
+  const old = oldClusterOf(choices, inputs);
+  const locations = await locateMembers(options, old, cluster, context.signal);
+  const localMembers = options.purpose.kind === 'pod-plan' ? [] : members.names;
+
+  const request: BuildRequest = {
+    source,
+    cluster,
+    targets: locations.targetsOf(localMembers),
+    content,
+    minor: minor.minor,
+    builder: options.builder,
+    etcdutl: options.etcdutl,
+    replace: options.replace,
+    needed: [...neededPathsOf(context.config), ...sourcePathsOf(options)],
+    owner,
+    acceptSuspect: options.acceptSuspect,
+    attempt,
+    scratchDirectory: scratchDirectory(context.config),
+  };
+  return { ...choices, request, locations, clusterIds: old.clusterIds, oldMembers: old.members };
+}
+
+function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {
+  const { source, summary } = opened;
+  const clusterIds = [opened.clusterId, source.backup?.manifest.clusterId, ...lineageOf(catalog)];
+  return {
+    clusterIds: clusterIds.filter((id) => id !== undefined),
+    instances,
+    members: summary?.members ?? [],
+    endpoints: access?.endpoints ?? [],
+    kubernetes: source.kubernetes,
+    sourceDir: 'member' in options.source ? options.source.member.path : undefined,
+  };
+}
+
+/** Forces a revision bump for salvaged data. Clients may have cached what a salvage has lost, and only a bump makes them read again. */
+function bumpFor({ bump }: RestoreOptions['content'], { survivor }: OpenedSource): Content['bump'] {
+  if (survivor?.reconstruction?.loss === undefined || typeof bump === 'object') return bump;
+  if (bump === 'none') throw usageError('--no-bump does not work with salvaged data', 'clients must not keep what they have cached');
+  return { by: DEFAULT_REVISION_BUMP };
+}
+
+function sourcePathsOf({ source, directory }: RestoreOptions): NeededPath[] {
+  const needed = (path: string): NeededPath => ({ path: resolve(directory, path), what: 'the source', isSource: true });
+  if ('file' in source) return [needed(source.file)];
+  if ('member' in source) return [needed(source.member.path)];
+  return [];
+}

@@ -1,0 +1,122 @@
+/** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
+import type { Catalog } from '../../catalog/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { Survivor } from '../../member-data/survivor.ts';
+import { requireRevision } from '../../mvcc/state.ts';
+import { usageError } from '../../restore-build/errors.ts';
+import { openFileSource, sourceOfBackup } from '../../restore-build/snapshot-source.ts';
+import type { RestoreSource } from '../../restore-build/types.ts';
+import { command } from '../../util/quote.ts';
+import { factsOf } from '../candidates/collect.ts';
+import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
+import { chooseRecoveryPoint, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
+import type { BackupSelector } from '../choose-backup.ts';
+import { openMember } from './open-member.ts';
+import { isPlan } from './purpose.ts';
+import { summarizeBackup } from './summarize-backup.ts';
+import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
+
+export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
+  readonly source: RestoreSource;
+  /** Undefined means the newest revision of the source. */
+  readonly revision: bigint | undefined;
+  /** Set for a backup. */
+  readonly chosen?: ChosenRecoveryPoint;
+  /** This field and the next are set for a member's data directory. */
+  readonly survivor?: Survivor;
+  readonly clusterId?: string | undefined;
+}
+
+/** The caller must close the source. */
+export function openSource(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
+  const { source } = options;
+  if ('file' in source) return openSnapshotFile(source, options, inputs, context);
+  if ('member' in source) return openSurvivor(source, inputs, context);
+  return openBackup(source, options, inputs, context);
+}
+
+async function openSnapshotFile(
+  { file, revision }: FileSelector,
+  { skipHashCheck }: RestoreOptions,
+  { identities }: RestoreInputs,
+  context: JobContext,
+): Promise<OpenedSource> {
+  const source = await openFileSource(file, identities, context, { skipHashCheck });
+  const { summary } = source;
+  try {
+    if (revision !== undefined) requireRevision(summary.head, revision);
+  } catch (error) {
+    await source.close();
+    throw error;
+  }
+
+  const notes: string[] = [];
+  if (!source.trailer) {
+    const flaw = skipHashCheck ? 'does not end with the SHA-256 of its data, and --skip-hash-check ignores that' : 'has no SHA-256 trailer';
+    notes.push(`${file} ${flaw}, so corruption may go undetected. Every page and record is still checked`);
+  }
+  const isNewest = revision === summary.head.revision;
+  return { source, summary, revision: isNewest ? undefined : revision, notes };
+}
+
+async function openSurvivor({ member, revision }: MemberSelector, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
+  const source = await openMember(member, inputs, context);
+  const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries, reconstruction } = source;
+  const { name, clusterId } = factsOf(directory);
+  const log = { unapplied: directory.log?.entries.length ?? 0, warnings: directory.warnings };
+  const survivor = { name, usedBy, noEtcd, etcdOrigin, lostEntries, log, reconstruction };
+  return { source, summary, revision, notes, survivor, clusterId };
+}
+
+async function openBackup(
+  selector: BackupSelector,
+  options: RestoreOptions,
+  inputs: RestoreInputs,
+  context: JobContext,
+): Promise<OpenedSource> {
+  const { stores, catalog, identities } = inputs;
+  const { store } = options;
+  if (catalog === undefined) throw usageError('no store was specified', 'specify one with --from');
+  const notes: string[] = [];
+  if (options.skipHashCheck)
+    notes.push(
+      '--skip-hash-check applies only to files. The hashes of a stored backup are always checked, because another copy may be intact',
+    );
+
+  const changeStores = (inputs.changeStores ?? stores).filter(({ name }) => store === undefined || name === store);
+  const candidates = store === undefined ? catalog : onStore(catalog, store);
+  const chosen = await chooseRecoveryPoint(candidates, selector, {
+    stores: changeStores,
+    identities,
+    signal: context.signal,
+    note: (message) => void notes.push(message),
+    now: context.now(),
+    command: (...args) => command('etcd-warden', 'restore', ...args),
+    ask: inputs.ask,
+  });
+
+  const firstPages = await summarizeBackup(chosen, { store }, inputs, context);
+  notes.push(...firstPages.notes);
+  if (firstPages.kind === 'archived') {
+    // A plan is still useful: the backup can leave the archive tier before its steps run.
+    if (!isPlan(options.purpose)) throw firstPages.error;
+    const { message, hint } = firstPages.error;
+    notes.push(hint === undefined ? message : `${message}: ${hint}`);
+  }
+  const summary = firstPages.kind === 'read' ? firstPages.summary : undefined;
+
+  const { backup, recoveryPoint, revision } = chosen;
+  const kubernetes = summary?.kubernetes;
+  const source =
+    recoveryPoint === undefined
+      ? sourceOfBackup(backup, stores, identities, context, { store, kubernetes })
+      : sourceOfRecoveryPoint(recoveryPoint, { stores, changeStores, identities, store }, context, kubernetes);
+  return { source, chosen, summary, revision, notes };
+}
+
+function onStore(catalog: Catalog, store: string): Catalog {
+  const backups = catalog.backups
+    .map((backup) => ({ ...backup, copies: backup.copies.filter((copy) => copy.store === store) }))
+    .filter(({ copies }) => copies.length > 0);
+  return { ...catalog, backups, unreachable: catalog.unreachable.filter((each) => each.store === store) };
+}

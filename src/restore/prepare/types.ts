@@ -1,0 +1,93 @@
+/** The input and the result of `prepareRestore`. */
+import type { Catalog } from '../../catalog/types.ts';
+import type { WardenError } from '../../errors.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import type { DataDirOptions } from '../../member-data/data-dir-source.ts';
+import type { Survivor } from '../../member-data/survivor.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
+import type { SnapshotSummary } from '../../restore-build/snapshot-summary.ts';
+import type { MemberOptions } from '../../restore-build/targets.ts';
+import type { BuilderChoice, BuildRequest, Content } from '../../restore-build/types.ts';
+import type { ChosenMinor } from '../../restore-build/versions.ts';
+import type { Store } from '../../store/types.ts';
+import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
+import type { BackupSelector } from '../choose-backup.ts';
+import type { LocationOptions } from '../locate.ts';
+import type { RunningCheck } from '../running-members.ts';
+import type { PlannedTarget } from './purpose.ts';
+
+export interface FileSelector {
+  readonly file: string;
+  readonly revision: bigint | undefined;
+}
+
+export interface MemberSelector {
+  readonly member: DataDirOptions;
+  readonly revision: bigint | undefined;
+}
+
+/** The options of a restore, as the user gave them. */
+export interface RestoreOptions
+  extends LocationOptions, Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'builder' | 'etcdutl' | 'replace'> {
+  /** A file, a member's data directory, or a backup selector. */
+  readonly source: FileSelector | MemberSelector | BackupSelector;
+  /** Read only from the store with this name. */
+  readonly store: string | undefined;
+  readonly members: MemberOptions;
+  readonly token: string | undefined;
+  /** The token is random, not the user's. */
+  readonly isTokenGenerated?: boolean;
+  readonly content: Omit<Content, 'revision'>;
+  readonly etcdVersion: string | undefined;
+  readonly owner: string | undefined;
+  /** Works as in etcdutl, and applies only to files. */
+  readonly skipHashCheck: boolean;
+}
+
+export interface RestoreInputs {
+  /** Empty for a file, which needs no catalog either. */
+  readonly stores: readonly Store[];
+  readonly catalog: Catalog | undefined;
+  /** Opens the stores if a member's database turns out to be damaged. An intact one needs no store. */
+  readonly withBackups?: ((work: (backups: BackupInputs) => Promise<void>) => Promise<void>) | undefined;
+  /** The stores that contain the change log. Default: `stores`. */
+  readonly changeStores?: readonly Store[] | undefined;
+  readonly identities: readonly string[] | undefined;
+  readonly access: ClusterAccess | undefined;
+  /** The certificates of `access` were found on this host. Only the members of that cluster may get them. */
+  readonly isDetected?: boolean;
+  /** The etcd instances of this host, if the caller has just listed them. */
+  readonly instances?: readonly EtcdInstance[] | undefined;
+  /** Prompts for confirmation. Undefined if there is no interactive terminal. */
+  readonly ask?: ((question: string) => Promise<boolean>) | undefined;
+}
+
+export type BackupInputs = Pick<RestoreInputs, 'stores' | 'catalog' | 'identities'>;
+
+export interface PreparedRestore {
+  readonly request: BuildRequest;
+  readonly chosen: ChosenRecoveryPoint | undefined;
+  /** The member whose data directory is the source. */
+  readonly survivor: Survivor | undefined;
+  /** Undefined when the first pages of the backup could not be read. */
+  readonly summary: SnapshotSummary | undefined;
+  readonly minor: ChosenMinor;
+  /** The expected builder. It can change once the full backup has been read. */
+  readonly builder: BuilderChoice;
+  readonly platform: DetectedPlatform;
+  /** Set if a flag must choose the directory to replace. Only a preview can continue. */
+  readonly doubt: WardenError | undefined;
+  /** All members of the new cluster, including those on other hosts. */
+  readonly everyTarget: readonly PlannedTarget[];
+  /** False if no configured endpoint responds, so that querying the old cluster would be useless. */
+  readonly responding: boolean;
+  /** What runs at the addresses of the new cluster. Its refusal is also among {@link refusals}. */
+  readonly running: RunningCheck;
+  /** The cluster of the data and its other generations, in hexadecimal. Empty for a snapshot file. */
+  readonly clusterIds: readonly string[];
+  readonly notes: readonly string[];
+  /** Reasons to refuse the restore. Nothing has been changed yet. */
+  readonly refusals: readonly WardenError[];
+  close(): Promise<void>;
+}
