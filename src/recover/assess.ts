@@ -152,7 +152,7 @@ export async function proposeRebuild(
         ...skipped,
         ...hostWarnings,
         ...login,
-        ...leaseWarningsOf(built.source),
+        ...leaseWarningsOf(built.source, prepared),
         ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),
       ],
     };

@@ -50,3 +50,10 @@ test('the summary includes the alarms, the authentication state and the revision
   expect(auth).toBe(true);
   expect((await summarize(plain, { auth: [['authEnabled', Buffer.from([0])]] })).auth).toBe(false);
 });
+
+test('the leased keys are unknown if a lease has no key among the newest records, or cannot be read', async () => {
+  const id = Buffer.from('0000000000000007', 'hex');
+  expect((await summarize(plain)).leasedKeys).toEqual([]);
+  expect((await summarize(plain, { lease: [[id, encode([1, 7n], [2, 60n])]] })).leasedKeys).toBeUndefined();
+  expect((await summarize(plain, { lease: [['short', '']] })).leasedKeys).toBeUndefined();
+});

@@ -9,6 +9,7 @@ import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
 import type { RecordSource } from '../mvcc/record-source.ts';
+import { findLeasedKeys } from './leased-keys.ts';
 
 export interface SnapshotSummary {
   readonly head: Head;
@@ -17,6 +18,8 @@ export interface SnapshotSummary {
   /** Empty while authentication is disabled. */
   readonly rootUsers: readonly RootUser[];
   readonly members: readonly StoredMember[];
+  /** One key for each lease. Undefined if unknown. They are not read for Kubernetes, which elects no leader by a lease. */
+  readonly leasedKeys: readonly Buffer[] | undefined;
 }
 
 /**
@@ -29,12 +32,14 @@ export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal)
   const db = await openBolt(file, signal);
   const head = await readHead(db, signal);
   const auth = await isAuthEnabled(db, signal);
+  const kubernetes = await sampleHasKubernetes(await openRecords(db, signal), head.revision, signal);
   return {
     head,
-    kubernetes: await sampleHasKubernetes(await openRecords(db, signal), head.revision, signal),
+    kubernetes,
     auth,
     rootUsers: auth ? await readRootUsers(db, signal) : [],
     members: (await readStoredMembers(db, signal)).members,
+    leasedKeys: kubernetes ? undefined : await findLeasedKeys(db, head.revision, signal),
   };
 }
 

@@ -63,7 +63,7 @@ export function warnings(input: PlanInput): string[] {
   return [
     ...(native || marker === undefined ? [] : [managedWarning(rancher, marker)]),
     ...all.flatMap(([applies, warning]) => (applies ? [warning] : [])),
-    ...(native ? leaseWarningsOf(source) : []),
+    ...(native ? leaseWarningsOf(source, input) : []),
   ];
 }
 

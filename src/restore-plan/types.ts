@@ -68,6 +68,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** The timestamp in the names of the directories that are moved aside. */
   readonly time: string;
   readonly source: PlanSource;
+  /** False if the data is known to have no lease of another client. */
+  readonly mayHaveLeases?: boolean;
   readonly tokenGiven: boolean;
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */

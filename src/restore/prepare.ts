@@ -9,6 +9,7 @@ import { membersFromBackup, requireLocalMember, requireNamedMembers, resolveMemb
 import { chooseMinor, type ChosenMinor } from '../restore-build/versions.ts';
 import { checkDraft } from './prepare/checks.ts';
 import { type ChosenMembers, draftRestore } from './prepare/draft.ts';
+import { mayHaveLeases } from './prepare/leases.ts';
 import { type OpenedSource, openSource } from './prepare/open-source.ts';
 import { isPlan } from './prepare/purpose.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './prepare/types.ts';
@@ -41,6 +42,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       chosen: opened.chosen,
       survivor: opened.survivor,
       summary: opened.summary,
+      mayHaveLeases: mayHaveLeases(opened, context.config),
       close: () => opened.source.close(),
     };
   } catch (error) {

@@ -48,7 +48,7 @@ export async function runRestore(
     const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
 
     throwFirstRefusal(prepared, run);
-    for (const text of [...prepared.notes, ...warnings, ...leaseWarningsOf(source)]) run.note(text);
+    for (const text of [...prepared.notes, ...warnings, ...leaseWarningsOf(source, prepared)]) run.note(text);
 
     // Before existing data is moved aside, show which writes that gives up, and prompt.
     let loss: LossAccount | null = null;

@@ -72,6 +72,8 @@ export interface PreparedRestore {
   readonly survivor: Survivor | undefined;
   /** Undefined when the first pages of the backup could not be read. */
   readonly summary: SnapshotSummary | undefined;
+  /** False if the data is known to have no lease of another client. */
+  readonly mayHaveLeases: boolean;
   readonly minor: ChosenMinor;
   /** The expected builder. It can change once the full backup has been read. */
   readonly builder: BuilderChoice;

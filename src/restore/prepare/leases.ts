@@ -1,0 +1,21 @@
+/** Decides whether a restore may bring back the leases of etcd's clients. */
+import type { Config } from '../../config/types.ts';
+import { ownKeys } from '../../etcd/kv/own-keys.ts';
+import type { OpenedSource } from './open-source.ts';
+
+/** Returns true if it is unknown. Our own leases do not count: nearly every backup contains the lock under which it was taken. */
+export function mayHaveLeases(opened: OpenedSource, { clusters }: Config): boolean {
+  const leasedKeys = opened.summary?.leasedKeys;
+  if (leasedKeys === undefined || mayDifferFromSummary(opened)) return true;
+  const isOwnKey = (key: Buffer): boolean => Object.values(clusters).some(({ keyPrefix }) => ownKeys(keyPrefix)(key));
+  return !leasedKeys.every(isOwnKey);
+}
+
+/** The summary describes the newest revision of the database, without a change log or a raft log. */
+function mayDifferFromSummary({ revision, chosen, survivor }: OpenedSource): boolean {
+  if (revision !== undefined || chosen?.recoveryPoint !== undefined) return true;
+  if (survivor === undefined) return false;
+  const isRunning = survivor.usedBy !== undefined;
+  const isSalvaged = survivor.reconstruction?.loss !== undefined;
+  return isRunning || isSalvaged || survivor.log?.unapplied !== 0;
+}
