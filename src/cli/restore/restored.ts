@@ -32,7 +32,7 @@ export function restoredText(
   const compacted = String(compactRevision) === '-1' ? 'never compacted' : `compacted to revision ${compactRevision}`;
   return [
     targets.map(({ member, dataDir, walDir, kept, stayed, rollback, record: path }) => [
-      `${member} is ready in ${dataDir}${walDir === undefined ? '' : `, its WAL in ${walDir}`}`,
+      `the data of ${member} is ready in ${dataDir}${walDir === undefined ? '' : `, its WAL in ${walDir}`}`,
       kept.map((keptPath) => `  old data: ${keptPath}`),
       stayed.length > 0 && `  left in place: ${stayed.join(', ')}`,
       `  restore record: ${path} (used by \`restore --check\`)`,
@@ -48,9 +48,9 @@ export function restoredText(
     labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
     '',
     plan.platform.name === 'statefulset'
-      ? 'NOT FINISHED: do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
+      ? 'etcd is NOT STARTED yet. Do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
       : [
-          `NOT FINISHED: do not let clients connect until \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
+          `etcd is NOT STARTED yet. Do not let clients connect until \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
           '',
           remainingText(plan, members),
         ],
