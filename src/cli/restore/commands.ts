@@ -1,4 +1,5 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
+import { withStoreDirection } from '../../doctor/advice/commands.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
 import { command } from '../../util/quote.ts';
@@ -29,5 +30,5 @@ export function commandBuilderFor(
     ...givenFlags(options, 'cluster', ['endpoints', ...BACKUP_READ_FLAGS], given),
     ...(loaded.config.file === undefined && accessFlags.length === 0 ? defaultTlsFlags : accessFlags),
   ];
-  return (...args) => command('etcd-warden', ...args, ...flags);
+  return (name, ...args) => command('etcd-warden', name, ...args, ...withStoreDirection(name, flags));
 }

@@ -17,6 +17,16 @@ const ALSO_ETCD = /\s(?:--put|--put-prefix|--cluster-id|--voters|live)(?=\s|$)/;
 /** Flag aliases, mapped to one canonical name. */
 const FLAG_ALIASES: Readonly<Record<string, string>> = { '--to': '--from' };
 
+/** The help of these commands names the store with --to. */
+const WRITES_BACKUPS: ReadonlySet<string> = new Set(['backup', 'config', 'import', 'init', 'run']);
+
+/** Renames inherited store flags, so that a command reads as `backup --to` or `restore --from`. Only in `copy` do they differ. */
+export function withStoreDirection(commandName: string, flags: readonly string[]): readonly string[] {
+  if (commandName === 'copy') return flags;
+  const storeFlag = WRITES_BACKUPS.has(commandName) ? '--to' : '--from';
+  return flags.map((flag) => (flag === '--to' || flag === '--from' ? storeFlag : flag));
+}
+
 /** Appends the missing flags to an `etcd-warden COMMAND ...` line. Other lines are returned unchanged. */
 export function completeCommand(line: string, flagsFor: FlagsFor): string {
   const commandName = /^etcd-warden ([a-z][a-z-]*)/.exec(line)?.[1];
@@ -28,7 +38,7 @@ export function completeCommand(line: string, flagsFor: FlagsFor): string {
     if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg);
     return isMissing;
   });
-  return missing.length === 0 ? line : `${line} ${command(...missing)}`;
+  return missing.length === 0 ? line : `${line} ${command(...withStoreDirection(commandName, missing))}`;
 }
 
 /**
