@@ -32,6 +32,8 @@ export interface DataDirOptions extends DataDirReadOptions {
   readonly etcd: string | undefined;
   /** A missing binary is an error. If `etcd` is set too, no other binary is used. */
   readonly etcdRequired?: boolean;
+  /** Set in the helper pods of `recover --statefulset`, which has no --etcd. */
+  readonly isEtcdFromPodImage?: boolean;
   /** The ID of a backup to use instead of the database. */
   readonly onto?: string | undefined;
   /** Set if data may be lost, should no exact base exist. */
@@ -50,7 +52,10 @@ export interface DataDirOptions extends DataDirReadOptions {
 }
 
 /** The etcd binary that applies a member's raft log, its scratch directory, and whether data may be lost. */
-export type LogApplier = Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory' | 'salvage' | 'olderVersionsDirectory'>;
+export type LogApplier = Pick<
+  DataDirOptions,
+  'etcd' | 'etcdRequired' | 'isEtcdFromPodImage' | 'directory' | 'salvage' | 'olderVersionsDirectory'
+>;
 
 export interface DataDirSource extends RestoreSource {
   readonly summary: SnapshotSummary;
@@ -196,6 +201,11 @@ export function etcdSearchOf({ etcd, etcdRequired, path }: DataDirOptions, relea
   return { configured: etcd, isExclusive: etcdRequired === true && etcd !== undefined, release, dataDir: path };
 }
 
+export function howToSupplyEtcd({ isEtcdFromPodImage }: DataDirOptions, release: string): string {
+  if (isEtcdFromPodImage === true) return `give the StatefulSet an image with etcd ${release} on its PATH`;
+  return `specify an etcd ${release} binary with --etcd`;
+}
+
 function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, etcd: LogEtcd): string[] {
   const owner = `${options.path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`;
   const notes = [owner, ...warnings];
@@ -205,7 +215,7 @@ function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, e
     const { reason, release } = etcd.noEtcd;
     const entries = unapplied === 1 ? 'RAFT LOG ENTRY IS' : `${unapplied} RAFT LOG ENTRIES ARE`;
     notes.push(
-      `THE LAST ${entries} MISSING, because ${reason}. Writes that clients rely on may be lost. To restore them too, specify an etcd ${release} binary with --etcd`,
+      `THE LAST ${entries} MISSING, because ${reason}. Writes that clients rely on may be lost. To restore them too, ${howToSupplyEtcd(options, release)}`,
     );
   }
   return notes;

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { withFile } from '../archive/file-access.ts';
 import { type Bolt, openBolt } from '../boltdb/bolt.ts';
 import { createBoltWriter } from '../boltdb/write/writer.ts';
+import { WardenError } from '../errors.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
 import { releaseOf } from '../mvcc/head.ts';
 import { keyOf } from '../mvcc/key-value.ts';
@@ -16,7 +17,7 @@ import { refused } from '../restore-build/errors.ts';
 import type { SourceContext } from '../restore-build/snapshot-source.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../restore-build/snapshot-summary.ts';
 import { findLogEtcd } from './binary-supply.ts';
-import { type DataDirOptions, etcdSearchOf } from './data-dir-source.ts';
+import { type DataDirOptions, etcdSearchOf, howToSupplyEtcd } from './data-dir-source.ts';
 import { inspectRaftLog } from './inspect.ts';
 import { membersBucketOf, readMembership } from './log-membership.ts';
 import type { RaftLog } from './raft-log.ts';
@@ -66,11 +67,10 @@ export async function replay(base: string, { options, wholeLog, scratch, context
   if (log.entries.length > 0) {
     const release = releaseOf(summary.head);
     const etcd = await findLogEtcd(etcdSearchOf(options, release), signal);
-    if (typeof etcd === 'string')
-      throw refused(
-        `--etcd must name an etcd ${release} binary, because ${etcd}`,
-        "specify one. With --statefulset, the pods' image must have it on its PATH instead",
-      );
+    if (typeof etcd === 'string') {
+      // The message has the fix, because the list of skipped bases shows no hints.
+      throw new WardenError('refused', `${howToSupplyEtcd(options, release)}, because ${etcd}`);
+    }
     file = await etcd.use((binary) => applyToCopy({ ...directory, log, database: base }, binary, scratch, context), signal);
     etcdOrigin = etcd.origin;
     await rm(base);

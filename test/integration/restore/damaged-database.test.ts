@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { readMetas } from '../../../src/boltdb/meta.ts';
+import { loadConfig } from '../../../src/config/load/load.ts';
 import { openRecords } from '../../../src/mvcc/records.ts';
+import { openMemberData } from '../../../src/member-data/member-data.ts';
 import { writeDatabase } from '../../../src/member-data/replay.ts';
 import { minorsUnderTest, program, variants } from '../../../tools/programs.ts';
 import { inMemory } from '../../support/database/bolt-file.ts';
@@ -29,6 +31,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { encode, integer, messages, text } from '../../support/etcd/protobuf.ts';
 import { freePorts, run } from '../../support/processes.ts';
 import { seeded } from '../../support/random.ts';
+import { restoreContext } from '../../support/restore/database-source.ts';
 import { initialClusterOf, newSites, startRestored } from '../../support/restore/restored-cluster.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -110,6 +113,18 @@ describe('an exact base is chosen automatically', () => {
       { cwd: directory },
     ).catch(() => undefined);
     expect(await save({ ...intact, database: readFileSync(join(dataDir, 'member/snap/db')) })).toMatchObject({ verdict: 'refused' });
+  });
+
+  test.each([
+    ['on a host', false, /specify an etcd 3\.6 binary with --etcd/, 'StatefulSet'],
+    ['in a StatefulSet', true, /give the StatefulSet an image with etcd 3\.6/, '--etcd'],
+  ])('without an etcd binary, the error names only the fix that works %s', async (name, isEtcdFromPodImage, fix, otherFix) => {
+    const path = writeDataDir(recording, zeroPages(intact, await rootOf(intact)), join(directory, name.toLowerCase()));
+    const applier = { etcd: join(directory, 'missing'), etcdRequired: true, isEtcdFromPodImage, directory };
+    const context = { ...restoreContext(), config: loadConfig({ env: {}, uses: [] }).config };
+    const opening = openMemberData({ ...applier, path, walDir: undefined, planned: false }, (work) => work([]), context);
+    await expect(opening).rejects.toThrow(fix);
+    await expect(opening).rejects.not.toThrow(otherFix);
   });
 
   test('a wrong value in an intact page is found with the raft log', async () => {
