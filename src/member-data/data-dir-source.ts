@@ -202,8 +202,10 @@ export function etcdSearchOf({ etcd, etcdRequired, path }: DataDirOptions, relea
 }
 
 export function howToSupplyEtcd({ isEtcdFromPodImage }: DataDirOptions, release: string): string {
-  if (isEtcdFromPodImage === true) return `give the StatefulSet an image with etcd ${release} on its PATH`;
-  return `specify an etcd ${release} binary with --etcd`;
+  // A database stores its release as `3.6.0`, but any patch release will do.
+  const minor = release.split('.').slice(0, 2).join('.');
+  if (isEtcdFromPodImage === true) return `give the StatefulSet an image with etcd ${minor} on its PATH`;
+  return `specify an etcd ${minor} binary with --etcd`;
 }
 
 function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, etcd: LogEtcd): string[] {
