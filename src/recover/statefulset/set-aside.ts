@@ -12,7 +12,7 @@ import { exists } from '../../local-data/files.ts';
 import { asDataDir } from '../../local-data/member-directory.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
-import { openMember } from '../../restore/prepare.ts';
+import { openMember } from '../../restore/prepare/open-member.ts';
 import { hasWrites } from '../decide/pods/volumes.ts';
 import { listMovedData, listOldData, locateOldData, locateUndoneData, type MovedData } from '../host/old-data.ts';
 import { type BuiltDatabase, HELPER_DIRECTORY, type PodFile } from './protocol.ts';
