@@ -43,9 +43,11 @@ test('certain losses come first, with their revisions and where they remain', ()
 });
 
 test('only the end of the shorter history shows that two have not parted', () => {
-  const digests = (text: string) => new Map(text.split(' ').map((digest, index) => [BigInt(index + 2), digest]));
+  const digests = (text: string) => new Map(text.split(' ').map((digest, index) => [BigInt(index + 2), digest.split('+')]));
   expect(evidenceOf(digests('a b'), digests('a b c'), 3n).kind).toBe('same');
   expect(evidenceOf(digests('a b'), digests('x b'), 3n).kind).toBe('differs');
+  expect(evidenceOf(digests('a b+c'), digests('a b+x'), 3n).kind).toBe('differs');
+  expect(evidenceOf(digests('a b+c'), digests('a b'), 3n).kind).toBe('same');
   expect(evidenceOf(digests('a b'), digests('a'), 3n).kind).toBe('none');
 });
 

@@ -18,6 +18,8 @@ import type { DataCopy, Records } from './types.ts';
 const COMPARE_TIMEOUT_MS = 5_000;
 /** Revision 1 has no record. */
 const FIRST_WRITE = 2n;
+/** The default of etcd's `--max-txn-ops`. One deletion can have millions of records. */
+const MAX_RECORDS_PER_REVISION = 128;
 
 type ReadableRecords = Exclude<Records, { kind: 'unreadable' }>;
 
@@ -78,24 +80,35 @@ function sampleOf(one: DataCopy, other: DataCopy): Sample | undefined {
 async function readDigests(records: ReadableRecords, sample: Sample, signal: AbortSignal): Promise<Digests> {
   if (records.kind === 'database') return readFromDatabase(records.path, sample, signal);
   if (records.kind === 'member') return readFromMember(records, sample, signal);
-  const digests = new Map<bigint, string>();
+  const digests = new Map<bigint, string[]>();
   for (const text of records.fingerprints) {
     const fingerprint = parseFingerprint(text);
-    if (fingerprint?.sub === 0n) digests.set(fingerprint.main, text);
+    if (fingerprint !== undefined) addDigest(digests, fingerprint, () => text);
   }
   return digests;
 }
 
+function addDigest(
+  digests: Map<bigint, string[]>,
+  { main, sub }: { readonly main: bigint; readonly sub: bigint },
+  digest: () => string,
+): void {
+  if (sub >= MAX_RECORDS_PER_REVISION) return;
+  const ofRevision = digests.get(main) ?? [];
+  ofRevision[Number(sub)] = digest();
+  digests.set(main, ofRevision);
+}
+
 function readFromDatabase(path: string, { first, last, salt }: Sample, signal: AbortSignal): Promise<Digests> {
   return withFile(path, async (file) => {
-    const digests = new Map<bigint, string>();
+    const digests = new Map<bigint, string[]>();
     const bucket = await (await openBolt(file, signal)).bucket('key', signal);
     if (bucket === undefined) return digests;
     const from = encodeRevision({ main: first, sub: 0n, tombstone: false });
     for await (const batch of bucket.batches({ from, signal })) {
       for (const record of batch) {
         if (!isRevision(record.key) || mainOf(record.key) > last) return digests;
-        if (subOf(record.key) === 0n) digests.set(mainOf(record.key), fingerprintOf(record, salt));
+        addDigest(digests, { main: mainOf(record.key), sub: subOf(record.key) }, () => fingerprintOf(record, salt));
       }
     }
     return digests;
@@ -104,15 +117,19 @@ function readFromDatabase(path: string, { first, last, salt }: Sample, signal: A
 
 /** A watch replays old revisions, also on a member without a quorum. */
 async function readFromMember(member: Extract<Records, { kind: 'member' }>, sample: Sample, signal: AbortSignal): Promise<Digests> {
-  const digests = new Map<bigint, string>();
+  const digests = new Map<bigint, string[]>();
   let compacted = 0n;
-  const onResponse = ({ events, canceled, compactRevision }: WatchResponse): 'stop' | undefined => {
+  const onResponse = ({ events, canceled, compactRevision, fragment }: WatchResponse): 'stop' | undefined => {
     compacted = compactRevision;
-    for (const record of events.map(firstRecordOf)) {
-      if (!digests.has(record.main)) digests.set(record.main, fingerprintOf(record, sample.salt));
-      if (record.main >= sample.last) return 'stop';
+    for (const event of events) {
+      const { main, value } = firstRecordOf(event);
+      if (main > sample.last) return 'stop';
+      // The events of a revision arrive in the order of their sub-revisions.
+      const revision = { main, sub: BigInt(digests.get(main)?.length ?? 0), tombstone: event.deleted };
+      addDigest(digests, revision, () => fingerprintOf({ key: encodeRevision(revision), value }, sample.salt));
     }
-    return canceled ? 'stop' : undefined;
+    const isComplete = digests.has(sample.last) && !fragment;
+    return isComplete || canceled ? 'stop' : undefined;
   };
   const { access, endpoint } = member;
   // etcd may have only a part of the revision at which it compacted, so the watch starts one revision early.

@@ -120,5 +120,5 @@ function disksOf({ data, aside }: Host): Data[] {
 /** The first write has revision 2. */
 function digestsOf(data: Data | undefined, revision: bigint): Digests {
   const write = data?.writes[Number(revision) - 2];
-  return new Map(write === undefined ? [] : [[revision, String(write)]]);
+  return new Map(write === undefined ? [] : [[revision, [String(write)]]]);
 }
