@@ -5,6 +5,7 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
 import { refusedBy } from '../../member/rules.ts';
+import { findSaveWarnings } from '../../member/replace/loss.ts';
 import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask } from '../../member/replace/replace.ts';
 import type { StepDone } from '../../member/procedure.ts';
 import type { ReplaceOutcome } from '../../member/replace/step-loop.ts';
@@ -52,13 +53,19 @@ export async function confirmAndReplace(invocation: MemberInvocation, request: R
         // --yes does not confirm that the old data has been moved away.
         confirm: json ? undefined : prompt,
         onStep: (step) => done.push(step),
+        progress(event) {
+          // In a log, the text of the result lists the finished steps.
+          if (event.finished !== true || output.live || json) invocation.context.progress(event);
+        },
       })
       .catch((error: unknown) => {
         // A terminal has already shown the finished steps.
         if (!json && !output.live) for (const { message } of done) output.err(render(message, output.errWidth));
         throw error;
       });
-    return replaceCommandResult(request, preview, result);
+    const toSave = await findSaveWarnings(result.state, request.dataPaths, preview.loss);
+    const areStepsShown = output.live && options.quiet !== true;
+    return replaceCommandResult(request, preview, { ...result, warnings: [...result.warnings, ...toSave] }, areStepsShown);
   } finally {
     await task.close();
   }
@@ -159,12 +166,17 @@ function procedureCommandResult(
   };
 }
 
-function replaceCommandResult(request: ReplaceRequest, preview: ReplacePreview, result: ReplaceOutcome): CommandResult {
+function replaceCommandResult(
+  request: ReplaceRequest,
+  preview: ReplacePreview,
+  result: ReplaceOutcome,
+  areStepsShown: boolean,
+): CommandResult {
   const messages = result.steps.map(({ message }) => message);
   return {
     json: resultJson(request, preview, 'done', false, result),
     text: [
-      messages,
+      !areStepsShown && messages,
       `cluster ${request.cluster}: ${preview.member} was replaced`,
       result.warnings.filter((note) => !messages.some((message) => message.includes(note))),
     ],

@@ -2,12 +2,15 @@
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
+import { stampOf } from '../../local-data/moved-away.ts';
+import { locateSetAside, stampIn } from '../../local-data/set-aside.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import { readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
+import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
 import { nameOf, subjectOf } from './subject.ts';
-import type { ReplaceState, Symptom } from './types.ts';
+import type { ReplaceRecord, ReplaceState, Symptom } from './types.ts';
 
 interface Replaced {
   readonly state: ReplaceState;
@@ -29,6 +32,28 @@ export async function readReplaceLoss(replaced: Replaced, access: ClusterAccess,
   return readAccount(kept, [other], signal);
 }
 
+/** Call this after the last step. Returns the command that saves the writes which only the old data has. */
+export async function findSaveWarnings({ record }: ReplaceState, dataPaths: DataPaths | undefined, loss: LossAccount): Promise<string[]> {
+  if (dataPaths === undefined) return [];
+  // The account has read a running member through its endpoint. Its data is on this disk too.
+  const onDisk = loss.givenUp.map((givenUp) => ({ ...givenUp, kind: 'disk' as const }));
+  const warnings = saveWarningsOf(onDisk, await locateReplacedData(dataPaths, record), 'the cluster');
+  return warnings.map((warning) => `warning: ${warning}`);
+}
+
+/**
+ * The old data is the first that was moved after the removal: a failed start moves its own data aside too. A member
+ * that an operator has removed has no record, and the last move counts.
+ */
+function locateReplacedData(dataPaths: DataPaths, record: ReplaceRecord | undefined): Promise<DataPaths | undefined> {
+  return locateSetAside(dataPaths, (oldestFirst) => {
+    const replaced = oldestFirst.filter((path) => path.includes('.replaced-'));
+    if (record === undefined) return replaced.at(-1);
+    const removal = stampOf(new Date(record.since));
+    return replaced.find((path) => stampIn(path) >= removal);
+  });
+}
+
 async function readOldData({ state, dataPaths }: Replaced, access: ClusterAccess, signal: AbortSignal): Promise<DataCopy> {
   const { view, record, data } = state;
   const { old, fresh } = subjectOf(state);
@@ -40,6 +65,9 @@ async function readOldData({ state, dataPaths }: Replaced, access: ClusterAccess
     // What clients write through a member of the cluster reaches the others too.
     return withHistory(await readMemberCopy(name, access, old.status.endpoint, signal), { isWritable: false });
   }
+  const isResumed = old === undefined && record !== undefined;
+  const moved = isResumed && dataPaths !== undefined ? await locateReplacedData(dataPaths, record) : undefined;
+  if (moved !== undefined) return readDiskCopy(moved, signal);
   const isMoved = old === undefined && (fresh?.started === true || data?.data === 'none');
   if (isMoved) return unreadableCopy('member', name, 'its old data is no longer in its data directory');
   if (dataPaths === undefined) return unreadableCopy('member', name, 'only --data-dir on its host can read its data');

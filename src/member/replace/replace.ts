@@ -87,6 +87,8 @@ export interface ReplaceTask {
 
 export interface ReplaceEvents extends Pick<StepContext, 'print' | 'confirm'> {
   readonly onStep: (step: StepDone) => void;
+  /** Receives the progress of the steps, instead of the context. */
+  readonly progress?: JobContext['progress'];
   /** What the operator has seen. */
   readonly loss: LossAccount;
 }
@@ -183,7 +185,7 @@ export async function openReplace(
         underWay: old === undefined && (first.record !== undefined || fresh !== undefined),
         notes: first.view.notes,
       },
-      async run({ onStep, loss, ...events }) {
+      async run({ onStep, loss, progress = context.progress, ...events }) {
         if (managedBy !== undefined) throw new WardenError('refused', `${platform} replaces its members itself (${reason})`);
         logger.debug({ cluster: name, member: request.member, loss }, 'replacing a member');
         const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.timing };
@@ -199,7 +201,7 @@ export async function openReplace(
             dataPaths,
             recordStore,
             lock,
-            context,
+            context: { ...context, progress },
             logger: logger.child({ cluster: name }),
             now,
             timing,

@@ -1,14 +1,13 @@
 /** Finds the data that a recovery has moved aside, and puts it back. Nothing is deleted, and every move can be repeated. */
-import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises';
-import { basename, dirname, join, relative } from 'node:path';
+import { mkdir, rm, rmdir, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists, readFileHead } from '../../local-data/files.ts';
-import { isMemberDirectory } from '../../local-data/member-directory.ts';
 import { isWithin } from '../../local-data/mounts.ts';
-import { isMovedAway } from '../../local-data/moved-away.ts';
 import { resolveLinks } from '../../local-data/paths.ts';
 import { Renames } from '../../local-data/renames.ts';
+import { listNames, listSetAside, locateSetAside } from '../../local-data/set-aside.ts';
 import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
 import { BLOCKER } from '../../restore-build/directory/location.ts';
 
@@ -31,15 +30,6 @@ async function listMovedFrom(directory: string): Promise<string[]> {
   return (await listSetAside(directory)).filter((path) => !path.includes(ROLLED_BACK));
 }
 
-/** Includes what an undo has moved. Returns the oldest first. */
-async function listSetAside(directory: string): Promise<string[]> {
-  const real = await resolveLinks(directory);
-  const beside = (await list(dirname(real))).filter((name) => name.startsWith(`${basename(real)}.`));
-  const paths = [...beside.map((name) => join(dirname(real), name)), ...(await list(real)).map((name) => join(real, name))];
-  const timeOf = (path: string): string => /\d{8}T\d+Z(?:-\d+)?$/.exec(path)?.[0] ?? '';
-  return paths.filter(isMovedAway).toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)));
-}
-
 /** Returns where the old data is now. It is empty until the data has been moved. */
 export async function listOldData({ member, movedBefore }: MovedData): Promise<string[]> {
   return (await listMovedData(member)).filter((path) => isNew(path, movedBefore));
@@ -51,24 +41,12 @@ export async function listOldData({ member, movedBefore }: MovedData): Promise<s
  */
 export async function locateOldData({ member, movedBefore }: MovedData): Promise<DataPaths | undefined> {
   if (!member.hasData) return undefined;
-  return locate(member, (paths) => paths.find((path) => isNew(path, movedBefore) && !path.includes(ROLLED_BACK)));
+  return locateSetAside(member, (paths) => paths.find((path) => isNew(path, movedBefore) && !path.includes(ROLLED_BACK)));
 }
 
 /** Returns where an undo has moved the new data. */
 export function locateUndoneData({ member, stamp }: MovedData): Promise<DataPaths | undefined> {
-  return locate(member, (paths) => paths.findLast((path) => path.includes(`${ROLLED_BACK}${stamp}`)));
-}
-
-async function locate(member: DataPaths, choose: (oldestFirst: string[]) => string | undefined): Promise<DataPaths | undefined> {
-  const movedWals = member.walDir === undefined ? [] : await listSetAside(member.walDir);
-  const dataDir = choose((await listSetAside(member.dataDir)).filter((path) => !movedWals.includes(path)));
-  if (dataDir === undefined) return undefined;
-  if (member.walDir === undefined) return { dataDir, walDir: undefined };
-  // A WAL inside the directory that was moved has moved with it.
-  const origin = (await isMemberDirectory(dataDir)) ? join(member.dataDir, 'member') : member.dataDir;
-  const inside = join(dataDir, relative(origin, member.walDir));
-  if (isWithin(member.walDir, origin) && (await exists(inside))) return { dataDir, walDir: inside };
-  return { dataDir, walDir: choose(movedWals) ?? member.walDir };
+  return locateSetAside(member, (paths) => paths.findLast((path) => path.includes(`${ROLLED_BACK}${stamp}`)));
 }
 
 /** A directory that was moved earlier is renamed together with the directory that contains it. */
@@ -91,7 +69,7 @@ export async function putOldDataBack(moved: MovedData): Promise<string[]> {
 
 async function putDataBack({ member, movedBefore, stamp, successor }: MovedData, dataDir: string, renames: Renames): Promise<void> {
   const setAside = async (path: string): Promise<void> => {
-    if ((await list(path)).length > 0) renames.kept.push(await renames.setAside(path, `${path}${ROLLED_BACK}${stamp}`));
+    if ((await listNames(path)).length > 0) renames.kept.push(await renames.setAside(path, `${path}${ROLLED_BACK}${stamp}`));
     else if (await exists(path)) await rmdir(path);
   };
   const own = join(dataDir, 'member');
@@ -131,7 +109,7 @@ async function putWalBack({ movedBefore, stamp, successor }: MovedData, walDir: 
   for (const place of places) {
     const later = await listWalOf(place, successor);
     // The first file comes last: etcd would mistake the head of a WAL for an older state.
-    const names = (await list(place)).filter((name) => name.endsWith('.wal') && !later.includes(name)).toSorted();
+    const names = (await listNames(place)).filter((name) => name.endsWith('.wal') && !later.includes(name)).toSorted();
     if (names.length > 0) await mkdir(walDir, { recursive: true, mode: 0o700 });
     for (const name of names.toReversed())
       // An interrupted move leaves a file under both names.
@@ -144,13 +122,9 @@ async function putWalBack({ movedBefore, stamp, successor }: MovedData, walDir: 
 /** Lists the WAL files of one cluster. */
 async function listWalOf(directory: string, clusterId: string | undefined): Promise<string[]> {
   const found: string[] = [];
-  for (const name of (await list(directory)).filter((each) => each.endsWith('.wal')).toSorted()) {
+  for (const name of (await listNames(directory)).filter((each) => each.endsWith('.wal')).toSorted()) {
     const identity = await identityIn(await readFileHead(join(directory, name), WAL_HEAD_BYTES));
     if (identity.kind === 'known' && hex(identity.clusterId) === clusterId) found.push(name);
   }
   return found;
-}
-
-function list(directory: string): Promise<string[]> {
-  return readdir(directory).catch(() => []);
 }

@@ -2,7 +2,7 @@
 import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
-import { command } from '../../util/quote.ts';
+import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import type { LocalMember } from '../host/types.ts';
@@ -57,15 +57,9 @@ export async function perform<Journal extends SavedJournal>(
  */
 export function withSaveCommand(
   outcome: ProcedureOutcome,
-  { givenUp }: LossAccount,
+  loss: LossAccount,
   moved: DataPaths | undefined,
   keptData = 'the recovered data',
 ): ProcedureOutcome {
-  // Without a revision, the data cannot be read.
-  const onDisk = givenUp.find(({ kind, until }) => kind === 'disk' && until !== null);
-  if (onDisk === undefined || moved === undefined) return outcome;
-  const walFlag = moved.walDir === undefined ? [] : ['--from-wal-dir', moved.walDir];
-  const save = command('etcd-warden', 'export', moved.dataDir, 'old.db', ...walFlag);
-  const found = `the data that was moved aside ${onDisk.certainty === 'lost' ? 'has' : 'may have'} writes that ${keptData} lacks`;
-  return { ...outcome, warnings: [...outcome.warnings, `${found}. \`${save}\` saves it for \`diff\` and \`get --put\``] };
+  return { ...outcome, warnings: [...outcome.warnings, ...saveWarningsOf(loss.givenUp, moved, keptData)] };
 }

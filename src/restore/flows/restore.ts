@@ -3,6 +3,7 @@ import type { JobContext } from '../../context.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import { leaseWarningsOf } from '../../restore-plan/lease-warning.ts';
+import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import type { RestorePlan } from '../../restore-plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
@@ -60,7 +61,8 @@ export async function runRestore(
     }
 
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
-    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings] }, plan };
+    const toSave = await findRestoreSaveWarnings(old.paths, loss);
+    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave] }, plan };
   } finally {
     await prepared.close();
   }
