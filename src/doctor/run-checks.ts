@@ -11,6 +11,7 @@ import { statusesOf } from '../etcd/cluster/cluster-view.ts';
 import { reportMaintenance, type MaintenanceReport } from '../maintenance/status.ts';
 import { advise, hasLostQuorum, nextSteps } from './advice.ts';
 import { collectAdviceFacts, collectBackupFacts, collectDataFacts } from './advice/facts.ts';
+import { checkForRollback } from './backups/left-behind.ts';
 import { backups } from './checks/backups.ts';
 import { certificates } from './checks/certificates.ts';
 import { leadership } from './checks/leadership.ts';
@@ -55,7 +56,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const access = accessOf(cluster);
   const checks = ALL_CHECKS.filter(({ name }) => options.checks.includes(name));
   const stored = storedSource(cluster, context);
-  const state: DoctorState = { learned: { ...previousState?.learned } };
+  const state: DoctorState = { learned: { ...previousState?.learned }, compared: previousState?.compared };
   const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs: context.now().getTime() };
   const examine = async (view: ClusterView | undefined): Promise<HostReport> =>
     options.checks.includes('host')
@@ -95,7 +96,9 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     ]);
     state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
     const checkContext = { ...checkContextOf(view, samples), succession };
-    return await finish(await Promise.all(checks.map((check) => check.run(checkContext))), host, checkContext);
+    const reports = await Promise.all(checks.map((check) => check.run(checkContext)));
+    if (by === 'schedule') reports.push(...(await checkForRollback(checkContext)));
+    return await finish(reports, host, checkContext);
   } finally {
     await stored.close();
   }

@@ -79,6 +79,8 @@ export interface DoctorRun {
 export interface DoctorState {
   /** The last metrics samples. The field keeps its name for the same reason as `memory`. */
   figures?: SamplesByMember;
+  /** Set while the cluster is known to continue its backups. `epoch` changes with each backup and each election. */
+  compared?: { readonly epoch: string; readonly raftIndex: string } | undefined;
   /** What a check learned from a backup, with the ID of that backup. Each check reads only its own entry, and validates its shape. */
   readonly learned: Partial<Record<CheckName, { readonly backup: string; readonly value: unknown }>>;
 }

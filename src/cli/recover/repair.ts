@@ -5,8 +5,8 @@ import { hex } from '../../etcd/ids.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import type { RepairDecision } from '../../recover/decide/types.ts';
 import { serviceOf } from '../../recover/host/service.ts';
+import { describeWritesLeftBehind } from '../../recover/left-behind.ts';
 import { prepareRepair } from '../../recover/run/repair.ts';
-import { openBackupsOf } from '../../restore/loss/stored.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
 import { printNote } from '../output/terminal.ts';
@@ -32,18 +32,15 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
   return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, loss, replacement: json } };
 }
 
-export function nothingBroken(call: Call): CommandResult {
+export async function nothingBroken(call: Call): Promise<CommandResult> {
   const { quorum, probe } = call.findings.situation!;
   const { members, clusterId, alarms } = quorum!.view;
   const broken = members.filter((each) => !probe.isSelf(each) && (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
-  const { catalog } = call.context.inputs;
-  const discontinued = catalog === undefined ? [] : openBackupsOf(catalog).slice(0, -1);
+  const leftBehind = await describeWritesLeftBehind({ quorum }, call.context);
   return healthyResult(call, `nothing is broken on this host: ${call.member.name} works, and cluster ${hex(clusterId)} has a quorum`, [
     ...(broken.length === 0 ? [] : [`${broken.join(', ')} does not work: run \`etcd-warden recover\` there`]),
     ...(alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
-    ...discontinued.map(
-      ({ id }) => `the cluster does not continue backup ${id}, which may have writes that it lacks: to go back there, add ${id}`,
-    ),
+    ...leftBehind,
     'to go back in time, name the source: a backup ID, --latest or --at',
   ]);
 }

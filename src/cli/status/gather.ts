@@ -9,6 +9,7 @@ import type { JobContext } from '../../context.ts';
 import type { ClusterFacts } from '../../doctor/assessment/facts.ts';
 import { gatherBackupFacts, type GatheredBackups } from '../../doctor/backups/gather.ts';
 import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
+import { findWritesLeftBehind } from '../../doctor/backups/left-behind.ts';
 import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
 import { withPeerFacts } from '../../doctor/host/symptoms.ts';
@@ -62,6 +63,7 @@ interface StoreListing extends Listing {
 export interface ListedStores extends StoreListing, GatheredBackups {
   /** The start time of the first backup, if it is in progress. */
   readonly firstSinceMs: number | undefined;
+  readonly leftBehind: readonly Finding[];
 }
 
 interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'maintenance' | 'work'> {
@@ -88,7 +90,7 @@ export async function gatherStatus(invocation: StatusInvocation, cluster: Cluste
 export function clusterFactsOf({ cluster, etcd, stores, host, maintenance, forecast, stuck }: StatusFacts): ClusterFacts {
   const checked = [...stuck];
   if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
-  if (stores.kind === 'listed') checked.push(...stores.hidden);
+  if (stores.kind === 'listed') checked.push(...stores.hidden, ...stores.leftBehind);
   if (!(maintenance instanceof Error)) checked.push(...quotaFindings(maintenance, cluster.maintenance, forecast));
 
   const probed = etcd.kind === 'probed' ? etcd : undefined;
@@ -159,5 +161,15 @@ async function reviewStores(responses: Responses, etcd: EtcdFacts, context: JobC
   const gathered = await gatherBackupFacts(sources, context);
   const isNew = catalog.backups.length === 0 && listing.last.losses.length === 0;
   const firstSinceMs = isNew && work !== undefined ? firstBackupSince(work, context.now().getTime()) : undefined;
-  return { ...listing, ...gathered, catalog, firstSinceMs };
+  const leftBehind = await compareWithCluster(cluster, { ...listing, catalog }, etcd, context);
+  return { ...listing, ...gathered, catalog, firstSinceMs, leftBehind };
+}
+
+async function compareWithCluster(cluster: ClusterConfig, listing: Listing, etcd: EtcdFacts, context: JobContext): Promise<Finding[]> {
+  if (etcd.kind !== 'probed') return [];
+  const { catalog, changes = { segments: [], unreachable: [] } } = listing;
+  const subject = { cluster, view: etcd.view, access: accessOf(cluster), succession: etcd.succession?.state, context };
+  return withStores(context.config, cluster.backup.stores, context.logger, (stores) =>
+    findWritesLeftBehind(subject, { stores, catalog, changes }, 'routine'),
+  );
 }

@@ -35,7 +35,12 @@ export interface StatusReport extends StatusFacts {
 }
 
 /** Neither the findings' headlines nor the lines about the backups show the values of these. */
-const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set(['changes-broken', 'verification-failed', 'newest-suspect']);
+const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
+  'changes-broken',
+  'verification-failed',
+  'newest-suspect',
+  'writes-left-behind',
+]);
 
 /** Returns the fields that docs/json.md describes. */
 export function statusJson(report: StatusReport): Record<string, unknown> {

@@ -1,4 +1,5 @@
 /** Advice for a cluster that only a restore can bring back. */
+import type { NewestPoint } from '../../changes/newest-point.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
@@ -147,7 +148,7 @@ export const leftBehindSteps: Adviser = ({ newerData }, facts) => {
     {
       title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
       ...goBackCommandOf(args, facts),
-      notes: [`to compare first, or to find the keys for \`get --put\`:\n${facts.warden('diff', backupId, 'live')}`],
+      notes: [`to compare first, or to find the keys for \`get --put\`:\n${diffCommandsOf(newerData, facts).join('\n')}`],
       decision: true,
     },
     {
@@ -159,6 +160,13 @@ export const leftBehindSteps: Adviser = ({ newerData }, facts) => {
     { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
   ];
 };
+
+/** `diff` has no `--revision`, so a point in the change log is exported first. */
+function diffCommandsOf({ backupId, args }: NewestPoint, { warden }: AdviceFacts): string[] {
+  const [, ...pointFlags] = args;
+  if (pointFlags.length === 0) return [warden('diff', backupId, 'live')];
+  return [warden('export', backupId, 'newer.db', ...pointFlags), warden('diff', './newer.db', 'live')];
+}
 
 function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
   const answer = 'what the running cluster would lose, then a question';

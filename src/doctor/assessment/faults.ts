@@ -15,7 +15,7 @@ export interface Fault {
   readonly otherwise: string;
 }
 
-const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...SICKNESS_CODES, 'backups-hidden']);
+const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...SICKNESS_CODES, 'backups-hidden', 'writes-left-behind']);
 /** With a recent backup in another store, these only mean that one store is behind. */
 const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */

@@ -1,35 +1,92 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
+import { observedClusterOf } from '../../backup/take/generation.ts';
+import { withSuccessions } from '../../catalog/assemble.ts';
 import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
+import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
+import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import { readRunningLoss, withStoredData } from '../../restore/loss/acceptance.ts';
-import { openBackupsOf } from '../../restore/loss/stored.ts';
+import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
 import { successionVerdictOf } from '../../succession/verdict.ts';
+import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
-import type { CheckContext, Finding } from '../types.ts';
+import type { CheckContext, CheckReport, Finding } from '../types.ts';
 
-export async function findWritesLeftBehind(checkContext: CheckContext, { stores, catalog }: StoredBackups): Promise<Finding[]> {
-  const { cluster, view, access, context } = checkContext;
-  const clusterId = hex(view.clusterId);
+/** To replay an old revision, etcd reads all later ones. `status` and the daemon run too often for a long replay. */
+const MAX_ROUTINE_REVISIONS = 20_000n;
+
+type Subject = Pick<CheckContext, 'cluster' | 'view' | 'access' | 'succession' | 'context'>;
+
+/** @param backups with `changes` if the caller has listed the change log */
+export async function findWritesLeftBehind(
+  subject: Subject,
+  backups: StoredBackups & { readonly changes?: StoredChanges | undefined },
+  effort: 'routine' | 'full',
+): Promise<Finding[]> {
+  const { cluster, view, access, context } = subject;
+  const { catalog } = backups;
+  const open = openBackupsOf(catalog);
   // A restore or `accept-cluster` has shown its own account.
-  if (!hasOneHistory(checkContext) || announcedRestore(catalog, clusterId) !== undefined) return [];
-  const current = generationFor(catalog, clusterId);
-  return withStoredData({ stores, catalog, settings: cluster }, context, async (stored) => {
+  const isAnnounced = announcedRestore(catalog, hex(view.clusterId)) !== undefined;
+  if (open.length === 0 || isAnnounced || !hasOneHistory(subject)) return [];
+  return withStoredData({ ...backups, settings: cluster }, context, async (stored) => {
+    if (effort === 'routine' && open.every((backup) => isFarPastOwn(backup, stored, view))) return [];
     const { givenUp } = await readRunningLoss(stored, view, access, context.signal);
-    return openBackupsOf(catalog).flatMap((backup): Finding[] => {
+    return open.flatMap((backup): Finding[] => {
       const lacking = givenUp.find(({ name }) => name === backup.id);
       if (lacking === undefined) return [];
       // Compaction often prevents the comparison with the cluster's own backups.
-      const isOwn = backup.manifest.lineage === current?.lineage && backup.manifest.clusterId === clusterId;
-      if (lacking.certainty === 'unknown' && isOwn) return [];
+      if (lacking.certainty === 'unknown' && isOwn(backup, catalog, view)) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
       return [{ code: 'writes-left-behind', subject: backup.id, measured, newerData: newestPointAfter(backup, stored.segments) }];
     });
   });
 }
 
+/**
+ * The daemon's form of the check. It lists the stores only in its first run, after a backup or an election, if the raft
+ * index has gone back, and while the finding lasts.
+ * @returns no report unless writes are left behind
+ */
+export async function checkForRollback(checkContext: CheckContext): Promise<CheckReport[]> {
+  const { view, state, stored, newestBackup, succession, context } = checkContext;
+  const previous = state.compared;
+  state.compared = undefined;
+  if (newestBackup === undefined || !hasOneHistory(checkContext)) return [];
+
+  const { clusterId, raftTerm, raftIndex } = observedClusterOf(view);
+  const current = { epoch: `${newestBackup} ${clusterId} ${raftTerm}`, raftIndex: String(raftIndex) };
+  const hasContinued = previous?.epoch === current.epoch && BigInt(previous.raftIndex) <= raftIndex;
+  const compare = async (): Promise<Finding[]> => {
+    const backups = await stored.read();
+    if (backups === undefined) return [];
+    const catalog = withSuccessions(backups.catalog, succession?.records ?? []);
+    return findWritesLeftBehind(checkContext, { ...backups, catalog }, 'routine');
+  };
+  const findings = hasContinued ? [] : await compare().catch(asError);
+  context.signal.throwIfAborted();
+  // The inventory reports a store that cannot be read.
+  if (findings instanceof Error) return [];
+  if (findings.length > 0) return [reportOf('backups', { measured: 'compared with the cluster', findings, gaps: [] })];
+  state.compared = current;
+  return [];
+}
+
+function isOwn({ manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
+  const clusterId = hex(view.clusterId);
+  return manifest.clusterId === clusterId && manifest.lineage === generationFor(catalog, clusterId)?.lineage;
+}
+
+function isFarPastOwn(backup: Backup, stored: StoredData, view: ClusterView): boolean {
+  const distance = observedClusterOf(view).revision - lastRevisionOf(backup, stored);
+  return distance > MAX_ROUTINE_REVISIONS && isOwn(backup, stored.catalog, view);
+}
+
 /** Other findings cover members that lag or differ, and a cluster that is superseded. */
-function hasOneHistory({ view, succession }: CheckContext): boolean {
+function hasOneHistory({ view, succession }: Subject): boolean {
   if (!view.quorum || view.divergence !== undefined) return false;
   if (succession === undefined) return true;
   const verdict = successionVerdictOf(succession);

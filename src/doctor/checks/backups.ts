@@ -81,7 +81,7 @@ async function checkBackups(
   const writeTests = await Promise.all(
     stores.filter(({ name }) => listed.has(name)).map((store) => testStore(store, settings.buckets.get(store.name), inventory, context)),
   );
-  const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog });
+  const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
   return reportOf('backups', {
     measured: [
       ageText(assessment.backups ?? facts, nowMs),

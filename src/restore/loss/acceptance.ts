@@ -15,12 +15,12 @@ import { withTimeout } from '../../util/timeouts.ts';
 import { compareBigints } from '../../util/values.ts';
 import { readAccount } from './compare.ts';
 import { endingAt, readClusterCopy, readMemberCopy, unreadableCopy, withHistory } from './copies.ts';
-import { listStoredData, openBackupsOf, readStoredCopies, readStoredCopy, type StoredData } from './stored.ts';
+import { listStoredData, openBackupsOf, readStoredCopies, readStoredCopy, type StoredData, type StoreInputs } from './stored.ts';
 import type { DataCopy } from './types.ts';
 
 const STORES_TIMEOUT_MS = 20_000;
 
-export interface ListedStores {
+export interface ListedStores extends Pick<StoreInputs, 'changes'> {
   readonly stores: readonly Store[];
   readonly catalog: Catalog;
   readonly settings: ClusterConfig | undefined;
@@ -28,14 +28,14 @@ export interface ListedStores {
 
 /** Also opens the stores that have only the change log. */
 export async function withStoredData<T>(
-  { stores, catalog, settings }: ListedStores,
+  { stores, catalog, settings, changes }: ListedStores,
   context: JobContext,
   work: (stored: StoredData) => Promise<T>,
 ): Promise<T> {
   // Without the key, only the revisions of an encrypted change log are known.
   const identities = await loadIdentities(settings).catch(() => undefined);
   return withChangesStores(stores, catalog.cluster, context, async (all) =>
-    work(await listStoredData(catalog, { stores: all, identities }, context.signal)),
+    work(await listStoredData(catalog, { stores: all, identities, changes }, context.signal)),
   );
 }
 

@@ -8,7 +8,6 @@ import type { DataPaths } from '../../local-data/data-dir.ts';
 import { asDataDir } from '../../local-data/member-directory.ts';
 import type { History } from '../../loss/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { inspectDataDir, lastPoint } from '../../member-data/inspect.ts';
 import type { DataCopy } from './types.ts';
 
 const STATUS_TIMEOUT_MS = 3_000;
@@ -36,6 +35,8 @@ export function endingAt(copy: DataCopy, revision: string | undefined): DataCopy
 export async function readDiskCopy({ dataDir, walDir }: DataPaths, signal: AbortSignal): Promise<DataCopy> {
   try {
     return await asDataDir(dataDir, async (path) => {
+      // `status` compares no disk, and would load these modules in vain.
+      const { inspectDataDir, lastPoint } = await import('../../member-data/inspect.ts');
       const disk = await inspectDataDir(path, walDir, signal);
       if (disk.database === undefined) return unreadableCopy('disk', dataDir, 'it has no database');
       const end = {

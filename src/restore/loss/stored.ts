@@ -16,13 +16,16 @@ export interface StoredData extends StoredChanges, Pick<RestoreInputs, 'stores' 
   readonly catalog: Catalog;
 }
 
-export type StoreInputs = Pick<RestoreInputs, 'stores' | 'changeStores' | 'identities'>;
+export type StoreInputs = Pick<RestoreInputs, 'stores' | 'changeStores' | 'identities'> & {
+  /** Set if the change log is listed already. */
+  readonly changes?: StoredChanges | undefined;
+};
 
 /** @throws only when the signal aborts */
 export async function listStoredData(catalog: Catalog, inputs: StoreInputs, signal: AbortSignal): Promise<StoredData> {
   const hasFailed = (name: string): boolean => catalog.unreachable.some(({ store }) => store === name);
   const stores = (inputs.changeStores ?? inputs.stores).filter(({ name }) => !hasFailed(name));
-  const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
+  const { segments, unreachable } = inputs.changes ?? (await readStoredChanges(stores, catalog.cluster, signal));
   return { catalog, stores, identities: inputs.identities, segments, unreachable: [...catalog.unreachable, ...unreachable] };
 }
 
@@ -53,7 +56,8 @@ export async function readStoredCopy(stored: StoredData, backup: Backup, revisio
   };
 }
 
-function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): bigint {
+/** Includes the change log after the backup. */
+export function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): bigint {
   const ends = segments.filter(({ lineage }) => lineage === manifest.lineage).map(({ last }) => last);
   return ends.reduce((most, last) => (last > most ? last : most), BigInt(manifest.revision));
 }

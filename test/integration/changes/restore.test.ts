@@ -80,6 +80,9 @@ test('a revision or a time between two writes is restored to a running etcd with
     if (platform === 'plain')
       expect((await warden('restore', '--at', at, '--plan', '--from', store)).stdout).toContain(`--revision ${two.last}`);
   }
+  const planAt = async (time: string) => (await warden('restore', '--at', time, '--plan', '--from', store)).stdout.replaceAll(/\s+/g, ' ');
+  expect(await planAt(new Date().toISOString())).toContain('CHANGE LOG ENDS EARLY');
+  expect(await planAt(between)).not.toContain('ENDS EARLY');
   const live = await withMember(access, endpoint, (client) => client.hashKv(one.last, { timeoutMs: 5000 }));
 
   const [site] = await newSites(1, join(directory, 'sites'));

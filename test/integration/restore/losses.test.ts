@@ -10,6 +10,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
+import { startDaemon } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
 const signal = new AbortController().signal;
@@ -37,12 +38,28 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
   await member.restart();
   for (let count = 0; count < 12; count++) await cluster.etcdctl(['put', 'other', 'value']);
 
+  const status = await runInProcess(['status', ...both]);
+  expect(status.code).toBe(1);
+  expect(status.stdout).toMatch(new RegExp(`MAY HAVE LOST.*etcd-warden (recover|restore) ${id}`, 's'));
+  {
+    const off = { schedule: 'off' };
+    const schedules = { doctor: { schedule: '*/15 * * * *' }, backup: off, verify: off, drill: off, maintenance: { enabled: false } };
+    await using daemon = await startDaemon({
+      stateDir: join(directory, 'state'),
+      clusters: { default: { endpoints: cluster.endpoints, ...schedules } },
+      stores: { local: { type: 'local', path: store } },
+    });
+    const isReported = async () => (await daemon.metric('etcd_warden_finding', { cluster: 'default', code: 'writes-left-behind' })) === 1;
+    await until(isReported, () => daemon.output(), { everyMs: 250, timeoutMs: 120_000 });
+    await daemon.stop();
+  }
   const doctor = await runInProcess(['doctor', ...both]);
   expect(doctor.code).toBe(15);
   expect(doctor.stdout).toMatch(new RegExp(`what to do next.*etcd-warden (recover|restore) ${id}.*accept-cluster`, 's'));
   expect(await lossOf('accept-cluster', '--dry-run', ...both)).toMatchObject({ verdict: 'lost', givenUp: [{ kind: 'backup', name: id }] });
   expect(await runInProcess(['accept-cluster', ...both])).toMatchObject({ code: 0, stderr: expect.stringMatching(`^lost .*${id}`) });
   expect((await runInProcess(['doctor', '--json', ...both])).stdout).not.toContain('writes-left-behind');
+  expect(await runInProcess(['status', ...both])).toMatchObject({ code: 0 });
   expect(await lossOf('backup', '--accept-cluster', '--endpoints', member.endpoint, '--to', store)).toMatchObject({ verdict: 'lost' });
 });
 
@@ -58,7 +75,19 @@ test.concurrent('a restore over newer data names its revisions, and the moved da
   cpSync(member.dataDir, join(directory, 'copy'), { recursive: true });
 
   const target = ['--member', 'm1', '--initial-cluster', `m1=${member.peer}`, '--data-dir', member.dataDir, '--platform', 'plain'];
-  const loss = await lossOf('restore', '--latest', '--replace', '--from', store, '--endpoints', member.endpoint, ...target);
+  const restored = await runInProcess([
+    'restore',
+    '--latest',
+    '--replace',
+    '--json',
+    '--from',
+    store,
+    '--endpoints',
+    member.endpoint,
+    ...target,
+  ]);
+  const { loss, warnings, targets } = restored.json<{ loss: LossAccount; warnings: string[]; targets: [{ kept: [string] }] }>();
+  expect(warnings.join()).toContain(`etcd-warden export ${targets[0].kept[0]} old.db`);
   expect(loss.givenUp).toMatchObject([{ certainty: 'lost', kind: 'disk', name: member.dataDir, ...range }, { certainty: 'unknown' }]);
 
   const [moved, file] = [join(directory, 'member.before-restore-20260101T000000Z'), join(directory, 'old.db')];
@@ -91,4 +120,26 @@ test.concurrent('a replacement promises that no write is lost only after it has 
   await m2.restart();
   await onM1('compact', '6');
   expect(await replace('--data-dir', m3.dataDir)).toMatchObject({ verdict: 'unknown' });
+});
+
+test.concurrent('transactions that differ only after their first key are different histories', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const [member] = cluster.members as [Member];
+  const dataDir = join(temporaryDirectory('losses'), 'copy');
+  const order = (name: string) => cluster.etcdctl(['txn'], { input: `\nput counter 1\nput order ${name}\n\n\n` });
+  const compare = async () => {
+    const running = await readMemberCopy('m1', cluster.access(), member.endpoint, signal);
+    return (await readAccount(running, [await readDiskCopy({ dataDir, walDir: undefined }, signal)], signal)).verdict;
+  };
+  await order('first');
+  await member.stop();
+  cpSync(member.dataDir, dataDir, { recursive: true });
+  await member.restart();
+  expect(await compare()).toBe('none');
+
+  await member.stop();
+  rmSync(member.dataDir, { recursive: true });
+  await member.restart();
+  await order('second');
+  expect(await compare()).toBe('lost');
 });
