@@ -49,18 +49,21 @@ export function stepsAfterRebuild(
   const { member, moved } = journal;
   const { clusters, running, controlPlane } = journal.rebuild;
   const others = othersOf(clusters);
+  const serving = others.filter(({ state }) => state === 'replaced');
   const absent = others.filter(({ name }) => !running.includes(name));
+  const returning = absent.filter((other) => !serving.includes(other));
   const later = absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags);
   const changed = controlPlane ?? (moved && { ...moved, name: member.name, address: hostOf(moved.server), createdKeys: [] });
   const minor = version?.split('.', 2).join('.') ?? journal.rebuild.etcdVersion;
   const needsVersion = `each host needs etcd ${minor}: an older minor release cannot join`;
   const next = [
+    ...serving.map((other) => otherClusterStep(member, other)),
     ...evictionSteps(journal, health),
     ...endpointSteps(endpoint, absent, others, member),
     ...(changed === undefined ? [] : stepsAfterNewControlPlane(changed)),
     ...restartSteps(journal, 'recovered'),
     // With a new CA, the certificates of the old hosts no longer fit.
-    ...(controlPlane?.createdKeys.some((key) => key !== 'sa') === true ? [] : absent).map((other) => ({
+    ...(controlPlane?.createdKeys.some((key) => key !== 'sa') === true ? [] : returning).map((other) => ({
       title: 'join each old host as soon as it returns',
       why: 'until then, keep it off: old members that start can form the old cluster again, and accept writes',
       where: locationOf(other),
@@ -77,6 +80,21 @@ export function stepsAfterRebuild(
       })),
   ];
   return { next, later };
+}
+
+/** `--join` refuses the data of a cluster that the recovery has not superseded. */
+function otherClusterStep(member: LocalMember, other: OldMember): Step {
+  const service = member.platform === 'kubeadm' ? ['--static-pod', manifestOf(member.unit)] : ['--unit', member.unit];
+  const addresses = ['--endpoints', member.clientUrl, '--peer-urls', other.peerUrls.join(',')];
+  return {
+    title: 'another cluster KEEPS SERVING: unless it is unrelated, make its host a member of this one',
+    why: 'what clients write there does not reach the recovered cluster',
+    where: locationOf(other),
+    commands: [command('etcd-warden', 'member', 'replace', other.name, ...addresses, '--data-dir', member.dataDir, ...service)],
+    notes: ['the paths are those of this host. With TLS, add --cacert, --cert and --key'],
+    answer: 'the writes that this gives up, then a question',
+    decision: true,
+  };
 }
 
 /** Returns the nodes that should report, but do not. */

@@ -6,6 +6,7 @@ import { program } from '../../tools/programs.ts';
 import type { Host } from '../support/nodes/host.ts';
 import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { startVictim } from '../support/nodes/systemd/disasters.ts';
+import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const DATA = '/var/lib/etcd/default';
@@ -67,6 +68,26 @@ test('hosts that were restored separately are stopped and joined, and their writ
   expect(await readSaved(b, await recover(b, join, options), 's2')).toContain('precious');
   expect(await victim.listVoters(c)).toEqual(['s1', 's2', 's3']);
   await Promise.all([a, b, c].map((host) => host.powerOff()));
+});
+
+test('a host that serves with another token is replaced by the printed command, which saves its writes after a resume', async () => {
+  const victim = await startVictim(site, ['t1', 't2'], '3.6');
+  const [a, b] = victim.hosts;
+  const alone = `ETCD_INITIAL_CLUSTER=t2=${victim.etcd.peerUrl(b)}\nETCD_INITIAL_CLUSTER_TOKEN=other`;
+  await victim.etcd.etcdctl(a, 'put', 'common', 'value');
+  await b.sh(`systemctl stop etcd; rm -r ${DATA}; sed -i /INITIAL_CLUSTER/d /etc/default/etcd`);
+  await b.sh(`echo '${alone}' >>/etc/default/etcd; systemctl start etcd`);
+  await victim.etcd.etcdctl(b, 'put', 'only', 'precious');
+
+  const screen = await recover(a, ['--from-data-dir', DATA], { ...options, code: 3 });
+  const [printed = ''] = /member replace t2 .*? --unit etcd/.exec(screen.replaceAll('\\ ', '')) ?? [];
+  const tls = [`--cacert=${ETCD_PKI}/ca.crt`, `--cert=${ETCD_PKI}/member.crt`, `--key=${ETCD_PKI}/member.key`];
+  const replace = [...printed.split(' '), ...tls, '--yes'];
+  expect(await warden(b, replace, { crashAt: 'after-add' }), screen).toMatchObject({ code: 137 });
+  const { output } = await warden(b, replace, options);
+  expect(output.match(/t2 is a voter/g), output).toHaveLength(1);
+  expect(await readSaved(b, output, 'only')).toContain('precious');
+  await Promise.all([a.powerOff(), b.powerOff()]);
 });
 
 test('when the recovered host dies before another has joined, the advice leads to its backup', async () => {

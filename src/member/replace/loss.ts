@@ -27,9 +27,10 @@ export async function readReplaceLoss(replaced: Replaced, access: ClusterAccess,
   // A hash covers all records, and the account compares only the last ones.
   const hasOtherHash = symptoms.some(({ code }) => code === 'different-data' || code === 'corrupt');
   const other = hasOtherHash ? withHistory(oldData, { flaw: 'its data differs from that of the other members' }) : oldData;
+  const lastMoved = await readLastMovedData(replaced, signal);
   const staying = state.view.members.filter((member) => member !== old && member !== fresh);
   const kept = await readClusterCopy({ ...state.view, members: staying }, access, signal);
-  return readAccount(kept, [other], signal);
+  return readAccount(kept, [other, ...lastMoved], signal);
 }
 
 /** Call this after the last step. Returns the command that saves the writes which only the old data has. */
@@ -54,9 +55,21 @@ function locateReplacedData(dataPaths: DataPaths, record: ReplaceRecord | undefi
   });
 }
 
+/** Without a record, nothing shows whether the last move belongs to this replacement, so it counts in addition. */
+async function readLastMovedData({ state, dataPaths }: Replaced, signal: AbortSignal): Promise<DataCopy[]> {
+  if (state.record !== undefined || dataPaths === undefined || !isOldDataMoved(state)) return [];
+  const moved = await locateReplacedData(dataPaths, undefined);
+  return moved === undefined ? [] : [await readDiskCopy(moved, signal)];
+}
+
+function isOldDataMoved(state: ReplaceState): boolean {
+  const { old, fresh } = subjectOf(state);
+  return old === undefined && (fresh?.started === true || state.data?.data === 'none');
+}
+
 async function readOldData({ state, dataPaths }: Replaced, access: ClusterAccess, signal: AbortSignal): Promise<DataCopy> {
   const { view, record, data } = state;
-  const { old, fresh } = subjectOf(state);
+  const { old } = subjectOf(state);
   const name = nameOf(state);
   const addresses = old?.clientUrls ?? record?.clientUrls ?? [];
   const stray = view.strays.find(({ endpoint }) => addresses.includes(endpoint));
@@ -68,8 +81,7 @@ async function readOldData({ state, dataPaths }: Replaced, access: ClusterAccess
   const isResumed = old === undefined && record !== undefined;
   const moved = isResumed && dataPaths !== undefined ? await locateReplacedData(dataPaths, record) : undefined;
   if (moved !== undefined) return readDiskCopy(moved, signal);
-  const isMoved = old === undefined && (fresh?.started === true || data?.data === 'none');
-  if (isMoved) return unreadableCopy('member', name, 'its old data is no longer in its data directory');
+  if (isOldDataMoved(state)) return unreadableCopy('member', name, 'its old data is no longer in its data directory');
   if (dataPaths === undefined) return unreadableCopy('member', name, 'only --data-dir on its host can read its data');
   if (data?.data === 'none') return emptyCopy(dataPaths.dataDir);
   return readDiskCopy(dataPaths, signal);
