@@ -54,7 +54,8 @@ export async function assessSuccession(
     return { endpoint: status.endpoint, clusterId, memberId: hex(status.memberId), status, records: served?.records };
   });
   const known = successionsAround(mergeSuccessions([...stored, ...(served?.records ?? [])]), clusterId);
-  const others = await sightMembers(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs });
+  const responding = view.strays.map((stray) => stray.endpoint);
+  const others = await sightMembers(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs, responding });
   const foreign = others.filter((each) => each.clusterId !== clusterId);
   const sightings = [...own, ...foreign];
   const merged = successionsAround(mergeSuccessions([...stored, ...sightings.flatMap(({ records = [] }) => records)]), clusterId);

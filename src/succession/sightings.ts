@@ -29,6 +29,8 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 export interface SightOptions extends KeyOptions {
   /** How long to wait for the first response of an address. The default suits a command. */
   readonly contactMs?: number | undefined;
+  /** Addresses that have just responded. They are no lost hosts, so a slow response is awaited. */
+  readonly responding?: readonly string[];
 }
 
 /** Omits addresses that do not respond, or must not be dialed. */
@@ -57,9 +59,10 @@ async function sight(access: ClusterAccess, endpoint: string, options: SightOpti
   const anonymous = { ...access, user: undefined, password: undefined };
   const read = (through: ClusterAccess, ms?: number): Promise<ServedSuccessions | undefined> =>
     readSuccession(through, endpoint, { keyPrefix, signal: limited(ms) }).catch(() => undefined);
+  const statusMs = options.responding?.includes(endpoint) === true ? RESPONSE_TIMEOUT_MS : contactMs;
   const found = await withMember(anonymous, endpoint, async (client) => {
     try {
-      const status = await client.status(limited(contactMs));
+      const status = await client.status(limited(statusMs));
       return { ...status, status };
     } catch (error) {
       if (!(error instanceof WardenError) || ['unreachable', 'timeout', 'interrupted', 'tls-failed'].includes(error.code)) throw error;
