@@ -244,7 +244,7 @@ export class EtcdPods {
   async readExported(output: string, key: string): Promise<string> {
     const [, save, file] = /`(etcd-warden recover --export (\S+) [^`]+)`/.exec(output) ?? [];
     if (save === undefined) throw new Error(`no command saves the data: ${output}`);
-    return (await this.cluster.paste(['cd "$(mktemp -d)"', `${save} >&2`, `etcd-warden get ./${file} ${key}`])).trim();
+    return this.cluster.paste(['cd "$(mktemp -d)"', `${save} >&2`, `etcd-warden get ./${file} ${key} --raw`]);
   }
 
   /** Runs `recover --statefulset --yes` on the workstation. After a kill, it ends the lock. */
