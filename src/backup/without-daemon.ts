@@ -1,6 +1,6 @@
 /** Backs up, removes leftovers and prunes with one listing of each store. */
 import { maxAgeFor, detectLongerInterval } from '../catalog/backup-interval.ts';
-import type { Backup } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { formatDurationShort } from '../util/units.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
@@ -35,19 +35,16 @@ export async function backUpTo(
 ): Promise<BackupAndPruning> {
   const { config, logger, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
-  const {
-    result: taken,
-    catalog,
-    backups: own,
-  } = await takeBackups({ ...request, freeUpSpace: prune }, stores, context, async (listed) => {
-    // The backup may need the space that the leftovers occupy.
+  // Sweep before the snapshot, because the backup may need the space that the leftovers occupy.
+  const sweep = async (listed: Catalog): Promise<void> => {
     await sweepListed(stores, listed, context).catch((error: unknown) => {
       signal.throwIfAborted();
       logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
     });
-  });
-  const maxAgeMs = maxAgeFor(backup, own);
-  const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(own, maxAgeMs)] };
+  };
+  const { result: taken, catalog, backups } = await takeBackups({ ...request, freeUpSpace: prune }, stores, context, sweep);
+  const maxAgeMs = maxAgeFor(backup, backups);
+  const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(backups, maxAgeMs)] };
   // After a partial backup, an older complete one is still needed.
   if (!prune || result.outcome !== 'complete') return { result, maxAgeMs };
   try {

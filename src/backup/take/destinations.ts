@@ -5,7 +5,7 @@ import { StoreFull } from '../../store/store-full.ts';
 import { waitForStores } from '../../store/grace-period.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { StoreResult } from './attempt.ts';
+import type { StoreResult } from './uploads.ts';
 
 /** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
 export const SLOW_STORE_GRACE_MS = 3_000;
@@ -96,7 +96,10 @@ export class Destinations {
   /** Drops slow stores, unless there are no others. The backup is copied to them later. */
   dropSlow(): void {
     const quick = this.responsive;
-    for (const { name } of this.#ready) if (!quick.some((store) => store.name === name)) this.#failures.set(name, this.#late.get(name)!);
+    for (const store of this.#ready) {
+      const error = this.#late.get(store.name);
+      if (error !== undefined && !quick.includes(store)) this.#failures.set(store.name, error);
+    }
     this.#ready = quick;
   }
 

@@ -6,11 +6,12 @@ import type { Candidate } from '../../etcd/types.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { toolName } from '../../version.ts';
-import type { AttemptResult, EncodedSnapshot, StoreResult } from './attempt.ts';
+import type { AttemptResult, EncodedSnapshot } from './attempt.ts';
 import type { FilesResult } from '../files/files.ts';
 import type { LineageAssignment } from './generation.ts';
 import type { StreamedSnapshot } from './member-snapshot.ts';
 import type { BackupVerdict } from './proof.ts';
+import type { StoreResult } from './uploads.ts';
 
 export interface BackupResult extends BackupVerdict {
   readonly outcome: 'complete' | 'partial' | 'skipped';

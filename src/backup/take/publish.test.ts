@@ -6,7 +6,7 @@ import { sampleManifest } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { Store } from '../../store/types.ts';
 import type { ProgressEvent } from '../../context.ts';
-import type { UploadResult } from './attempt.ts';
+import type { UploadResult } from './uploads.ts';
 import { Destinations } from './destinations.ts';
 import { publishEach, type PublishOptions } from './publish.ts';
 import { uploadToRecovered } from './recovered-stores.ts';
@@ -52,7 +52,7 @@ describe('publishing', () => {
     const yielding = new AbortController();
     const first = vi.fn<() => Promise<void>>().mockResolvedValue();
     const limits = { yieldSignal: yielding.signal, deadlineMs: Date.now() + 50 };
-    const results = await publishEach([slow.promise, stored('a')], { ...publishOptions([a, b]), first, ...limits });
+    const results = await publishEach([slow.promise, stored('a')], { ...publishOptions([a, b]), onFirstPublished: first, ...limits });
     expect(results).toEqual([{ store: 'a', outcome: 'stored' }]);
     expect(first).toHaveBeenCalledTimes(1);
     slow.resolve(await stored('b'));
@@ -69,7 +69,7 @@ describe('publishing', () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     b.fail('put', new WardenError('disk-full', 'no room'), 'note');
     const before = (store: Store): Promise<void> => store.put('note', Buffer.from('x'), { signal }).then(() => undefined);
-    const results = await publishEach([stored('a'), stored('b')], { ...publishOptions([a, b]), before });
+    const results = await publishEach([stored('a'), stored('b')], { ...publishOptions([a, b]), beforeManifest: before });
     expect([...a.objects.keys()]).toEqual(['note', `prod/${manifest.id}.r41.json`]);
     expect(results).toMatchObject([{ outcome: 'stored' }, { outcome: 'failed', error: { code: 'disk-full' } }]);
     expect(b.objects.size).toBe(0);

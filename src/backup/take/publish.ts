@@ -12,7 +12,7 @@ import { waitForStores } from '../../store/grace-period.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { ProgressEvent } from '../../context.ts';
-import type { StoreResult, UploadResult } from './attempt.ts';
+import type { StoreResult, UploadResult } from './uploads.ts';
 import { confirmStored } from './confirm.ts';
 
 export interface PublishOptions {
@@ -25,14 +25,14 @@ export interface PublishOptions {
   readonly signal: AbortSignal;
   readonly progress: (event: ProgressEvent) => void;
   /** Writes what the store must have before the manifest. If this fails, the backup has failed on that store. */
-  readonly before?: ((store: Store) => Promise<void>) | undefined;
+  readonly beforeManifest?: ((store: Store) => Promise<void>) | undefined;
   /** Called when a store turns out to be full, before one more attempt. Throws if nothing can be removed. */
   readonly freeUpSpace?: ((store: Store, message: string, signal: AbortSignal) => Promise<void>) | undefined;
   readonly uploadTo?: ((store: Store) => Promise<UploadResult>) | undefined;
   /** Stores that were dropped before the upload. Retention has already done what it can there. */
   readonly dropped?: readonly Store[];
   /** Called once, after the first store has the backup. */
-  readonly first?: (() => Promise<void>) | undefined;
+  readonly onFirstPublished?: (() => Promise<void>) | undefined;
   /** The deadline for the other stores, in ms since the epoch. If the first store finishes after it, they still get a grace period. */
   readonly deadlineMs?: number | undefined;
   /** Aborted when other jobs are waiting. The other stores then get as much time as the first store took. */
@@ -49,7 +49,7 @@ const MIN_GRACE_PERIOD_MS = 5_000;
  * @returns the results of the stores that finished in time
  */
 export async function publishEach(uploads: readonly Promise<UploadResult>[], options: PublishOptions): Promise<StoreResult[]> {
-  const { first, yieldSignal, startedMs = performance.now() } = options;
+  const { onFirstPublished, yieldSignal } = options;
   const body = encodeManifest(options.manifest, options.signer);
   const timedOut = new AbortController();
   const signal = AbortSignal.any([options.signal, timedOut.signal]);
@@ -58,23 +58,29 @@ export async function publishEach(uploads: readonly Promise<UploadResult>[], opt
   const published = uploads.map(async (upload, index) => {
     const result = await publishOrMakeRoom(await upload, body, { ...options, signal });
     if (!timedOut.signal.aborted) results.set(index, result);
-    if (result.outcome === 'stored') firstDone ??= first?.();
+    if (result.outcome === 'stored') firstDone ??= onFirstPublished?.();
     return result.outcome === 'stored';
   });
-  const deadlineMs = performance.now() + (options.deadlineMs ?? Infinity) - Date.now();
-  const untilMs = (sinceMs: number): number => {
-    if (sinceMs < deadlineMs && yieldSignal?.aborted !== true) return deadlineMs;
-    const graceEndMs = sinceMs + Math.max(MIN_GRACE_PERIOD_MS, sinceMs - startedMs);
-    return sinceMs < deadlineMs ? Math.min(deadlineMs, graceEndMs) : graceEndMs;
-  };
-  await waitForStores(published, { untilMs, changed: yieldSignal });
+  await waitForStores(published, { untilMs: createWaitLimit(options), changed: yieldSignal });
   timedOut.abort();
   await firstDone;
   crashPoint('after-manifest');
   return uploads.flatMap((_, index) => results.get(index) ?? []);
 }
 
-/** A quota on bytes, objects or inodes shows only when a write fails. */
+/** Returns the rule for how long the other stores get once the first has the backup. Its times are `performance.now()`. */
+function createWaitLimit(options: PublishOptions): (firstPublishedMs: number) => number {
+  const { yieldSignal, startedMs = performance.now() } = options;
+  const deadlineMs = performance.now() + (options.deadlineMs ?? Infinity) - Date.now();
+  return (firstPublishedMs) => {
+    const graceEndMs = firstPublishedMs + Math.max(MIN_GRACE_PERIOD_MS, firstPublishedMs - startedMs);
+    if (firstPublishedMs >= deadlineMs) return graceEndMs;
+    const areJobsWaiting = yieldSignal?.aborted === true;
+    return areJobsWaiting ? Math.min(deadlineMs, graceEndMs) : deadlineMs;
+  };
+}
+
+/** Frees up space and retries once if the store is full. A quota on bytes, objects or inodes shows only when a write fails. */
 async function publishOrMakeRoom(uploaded: UploadResult, body: Buffer, options: PublishOptions): Promise<StoreResult> {
   const { stores, freeUpSpace, uploadTo, signal } = options;
   const result = await publishOne(uploaded, body, options);
@@ -86,19 +92,21 @@ async function publishOrMakeRoom(uploaded: UploadResult, body: Buffer, options: 
   } catch (thrown) {
     return { ...result, error: errorDetails(thrown) };
   }
-  return publishOne(uploaded.object === undefined ? await uploadTo(store) : uploaded, body, options);
+  if (uploaded.object !== undefined) return publishOne(uploaded, body, options);
+  const uploadedAgain = await uploadTo(store);
+  return publishOne(uploadedAgain, body, options);
 }
 
 async function publishOne(
   { object, ...result }: UploadResult,
   body: Buffer,
-  { manifest, key, stores, logger, signal, progress, before }: PublishOptions,
+  { manifest, key, stores, logger, signal, progress, beforeManifest }: PublishOptions,
 ): Promise<StoreResult> {
   const store = stores.find((candidate) => candidate.name === result.store);
   if (object === undefined || store === undefined) return result;
   try {
     await confirmStored(object, key, manifest.stored, store, { signal, progress });
-    await before?.(store);
+    await beforeManifest?.(store);
     crashPoint('before-manifest');
     await store.put(manifestKey(manifest.cluster, manifest.id, manifest.revision), body, { signal });
     return result;

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorDetails } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
 import { succeeds } from '../../util/waiting.ts';
-import type { UploadResult } from './attempt.ts';
+import type { UploadResult } from './uploads.ts';
 import { type UnavailableStore, SLOW_STORE_GRACE_MS } from './destinations.ts';
 
 /** Also the delay before the first poll. If the other stores are healthy, the backup is published before then. */

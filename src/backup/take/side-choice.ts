@@ -19,8 +19,8 @@ export class SideChoice {
   readonly #reference: Backup | undefined;
   /** The sides that do not continue it. */
   readonly #refuted: Set<Side>;
-  /** These candidates are accepted only if they continue it. */
-  readonly #trials = new Set<Candidate>();
+  /** These candidates are accepted only if they continue it. Each stands for its side. */
+  readonly #trials = new Map<Candidate, Side>();
 
   constructor(sides: Divergence, { backups }: Pick<Catalog, 'backups'>, { lineage }: Pick<LineageAssignment, 'lineage'>) {
     this.#sides = sides;
@@ -33,14 +33,21 @@ export class SideChoice {
   order(candidates: readonly Candidate[]): Candidate[] {
     const membersOf = (side: Side | undefined): Candidate[] => candidates.filter((candidate) => this.#sideOf(candidate) === side);
     const possible = this.#sides.filter((side) => !this.#refuted.has(side));
-    if (this.#reference !== undefined) for (const side of possible) this.#trials.add({ ...membersOf(side)[0]! });
-    return [...this.#trials, ...[...possible, undefined, ...this.#refuted].flatMap(membersOf)];
+    for (const side of possible) {
+      const [member] = membersOf(side);
+      // The trial is a copy, because the same member comes again later without the condition.
+      if (this.#reference !== undefined && member !== undefined) this.#trials.set({ ...member }, side);
+    }
+    const withoutSide = membersOf(undefined);
+    const refuted = [...this.#refuted].flatMap(membersOf);
+    return [...this.#trials.keys(), ...possible.flatMap(membersOf), ...withoutSide, ...refuted];
   }
 
   /** @throws WardenError `history-broken` if the next candidate should be tried */
   async requireHistory(candidate: Candidate, continuesHistory: () => Promise<boolean>): Promise<void> {
-    if (!this.#trials.has(candidate) || (await continuesHistory())) return;
-    const side = this.#sideOf(candidate)!;
+    const side = this.#trials.get(candidate);
+    if (side === undefined) return;
+    if (await continuesHistory()) return;
     this.#refuted.add(side);
     throw new WardenError('history-broken', `the data of ${namesIn(side).join(', ')} does not continue backup ${this.#reference?.id}`);
   }
@@ -67,11 +74,11 @@ export class SideChoice {
   /** A minority overrules the other sides only with a backup that does not rest on its own word. */
   #rightSide(source: Candidate): Side | undefined {
     const leading = leadingMajority(this.#sides);
-    if (!this.#trials.has(source)) return leading;
-    const own = this.#sideOf(source)!;
-    const isConfirmed = isProved(this.#reference!) || this.#reference!.difference !== undefined;
-    const isOnlyHeir = this.#sides.every((side) => side === own || this.#refuted.has(side));
-    if (own.isMajority || (isOnlyHeir && isConfirmed)) return own;
+    const own = this.#trials.get(source);
+    if (own === undefined || this.#reference === undefined) return leading;
+    const isConfirmed = isProved(this.#reference) || this.#reference.difference !== undefined;
+    const areOthersRefuted = this.#sides.every((side) => side === own || this.#refuted.has(side));
+    if (own.isMajority || (areOthersRefuted && isConfirmed)) return own;
     return leading !== undefined && this.#refuted.has(leading) ? undefined : leading;
   }
 

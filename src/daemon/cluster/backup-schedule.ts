@@ -45,6 +45,7 @@ const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = 3_000;
 
 interface ActiveBackup {
   readonly job: Submitted<'backup'>;
+  /** Resolves once the result has been handled: to the error, or to undefined after a success. */
   readonly error: Promise<WardenError | undefined>;
 }
 
@@ -135,7 +136,7 @@ export class BackupSchedule {
     });
     this.#state = decision.state;
     this.#recordMetrics(decision, this.#slots, nowMs);
-    if (decision.start !== undefined) this.#start(decision.start);
+    if (decision.start !== undefined) this.#startSlot(decision.start);
     else if (this.#run === undefined && before.handled !== decision.state.handled) this.#save();
     return decision.wakeAtMs;
   }
@@ -143,7 +144,7 @@ export class BackupSchedule {
   /** Starts a backup, or joins the one that is already queued or running. */
   backupNow(): { joined: boolean; job: Submitted<'backup'> } {
     if (this.#active !== undefined) return { joined: true, job: this.#active.job };
-    const { job, error } = this.#backup(undefined);
+    const { job, error } = this.#submitBackup(undefined);
     void error.then(() => this.#context.postBackupTasks.start());
     return { joined: false, job };
   }
@@ -206,7 +207,7 @@ export class BackupSchedule {
     if (afterNext !== undefined) metrics.set('etcd_warden_backup_interval_seconds', { cluster }, (afterNext - next) / 1000);
   }
 
-  #start(slotMs: number): void {
+  #startSlot(slotMs: number): void {
     const { postBackupTasks, clock, logger, stopping, wake } = this.#context;
     const run: SlotRun = { slotMs, attempt: 1, sinceMs: clock.now() };
     this.#run = run;
@@ -228,7 +229,9 @@ export class BackupSchedule {
     const { clock, leadership, logger, random, stopping } = this.#context;
     const slot = new Date(run.slotMs).toISOString();
     for (;;) {
-      const error = await (this.#active ?? this.#backup(run.slotMs)).error;
+      // Join a backup that is already queued or running, such as one that the API started.
+      const backup = this.#active ?? this.#submitBackup(run.slotMs);
+      const error = await backup.error;
       const { retries, retryDelayMs: firstMs } = this.#config.backup;
       if (error === undefined || stopping.aborted || NON_RETRYABLE_CODES.has(error.code)) return;
       if (run.attempt > retries) {
@@ -256,11 +259,12 @@ export class BackupSchedule {
     return newestMs !== undefined && newestMs >= slotMs && newestMs <= clock.now();
   }
 
-  #backup(slotMs: number | undefined): ActiveBackup {
+  #submitBackup(slotMs: number | undefined): ActiveBackup {
     const { clock, queue } = this.#context;
     const { name, backup } = this.#config;
     const fromMs = slotMs ?? clock.now();
     const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
+    const marginMs = Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE);
     const job = queue.submit({
       kind: 'backup',
       request: {
@@ -269,49 +273,47 @@ export class BackupSchedule {
         acceptCluster: false,
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
-        deadline: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
+        deadline: new Date(nextMs - marginMs).toISOString(),
       },
     });
     const error = job.done.then((result) => {
       this.#active = undefined;
-      return this.#handleResult(result);
+      if (result instanceof WardenError) {
+        this.#handleFailure(result);
+        return result;
+      }
+      this.#handleSuccess(result);
+      return undefined;
     });
     this.#active = { job, error };
     return this.#active;
   }
 
-  /** @returns the error of a failed backup */
-  #handleResult(result: BackupResult | WardenError): WardenError | undefined {
+  #handleFailure(error: WardenError): void {
     const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
-    const cluster = this.#config.name;
-    if (!(result instanceof WardenError)) {
-      this.#failures = 0;
-      this.#lastError = undefined;
-      this.#lastSuccessMs = clock.now();
-      recordBackup(metrics, cluster, result);
-      this.#handleSuccess(result);
-      return undefined;
+    if (error.code === 'no-space') onNoSpace();
+    if (error.code === 'interrupted') {
+      logger.warn({ error }, LOG_MESSAGES.backupStopped);
+      return;
     }
-    if (result.code === 'no-space') onNoSpace();
-    if (result.code === 'interrupted') {
-      logger.warn({ error: result }, LOG_MESSAGES.backupStopped);
-      return result;
-    }
-    if (result.code === 'job-crashed' || result.code === 'job-stalled') postBackupTasks.requireSweep();
+    if (error.code === 'job-crashed' || error.code === 'job-stalled') postBackupTasks.requireSweep();
     // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
     // backup age raises one.
-    const isPostponed = result.code === 'locked';
+    const isPostponed = error.code === 'locked';
     if (!isPostponed) this.#failures += 1;
-    this.#lastError = failureAt(clock.now(), result);
-    recordFailure(metrics, cluster, result, this.#failures);
-    if (isPostponed) logger.warn({ error: result }, 'the backup was not taken, because another process holds the lock');
-    else logger.error({ error: result, failures: this.#failures }, 'the backup failed');
-    return result;
+    this.#lastError = failureAt(clock.now(), error);
+    recordFailure(metrics, this.#config.name, error, this.#failures);
+    if (isPostponed) logger.warn({ error }, 'the backup was not taken, because another process holds the lock');
+    else logger.error({ error, failures: this.#failures }, 'the backup failed');
   }
 
   #handleSuccess(result: BackupResult): void {
     const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
-    const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, member, role, warnings } = result;
+    const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, warnings } = result;
+    this.#failures = 0;
+    this.#lastError = undefined;
+    this.#lastSuccessMs = clock.now();
+    recordBackup(metrics, this.#config.name, result);
     if (warnings.some(({ code }) => code === 'nospace-armed')) onNoSpace();
     if (outcome === 'skipped') {
       logger.info({}, 'another daemon has already taken this scheduled backup');
@@ -329,6 +331,12 @@ export class BackupSchedule {
       ...filesGapOf(warnings),
     });
     if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
+    this.#reportBackup(result);
+  }
+
+  #reportBackup(result: BackupResult): void {
+    const { logger, metrics } = this.#context;
+    const { id, revision, plainBytes, storedBytes, suspect, outcome, durationMs, member, role } = result;
     if (result.disagreement !== undefined)
       logger.error({ id, ...result.disagreement }, 'cluster members have different data: one of them is corrupt');
     if (suspect !== undefined) logger.error({ id, reason: suspect }, 'the backup is suspect');

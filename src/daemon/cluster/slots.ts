@@ -79,11 +79,11 @@ export function decideSlot(slots: Slots, state: SlotState, at: SlotContext): Dec
   const isNew = due !== state.lastDueMs;
   const missed = isNew && !at.standby ? countMissed(slots, state, due, at.newestBackupMs) : 0;
   const next: SlotState = { ...state, lastDueMs: due, pending: state.pending?.slotMs === due ? state.pending : undefined };
-  const done = { ...nothing, missed, wakeAtMs };
+  const noStart = { ...nothing, missed, wakeAtMs };
 
-  if (isHandled(state, due) || isServed(due, at)) return { ...done, state: { ...next, pending: undefined } };
-  if (at.running) return { ...done, skipped: 1, state: markHandled(slots, next, due) };
-  if (at.standby) return { ...done, standbySlots: isNew ? 1 : 0, state: { ...next, pending: undefined } };
+  if (isHandled(state, due) || isServed(due, at)) return { ...noStart, state: { ...next, pending: undefined } };
+  if (at.running) return { ...noStart, skipped: 1, state: markHandled(slots, next, due) };
+  if (at.standby) return { ...noStart, standbySlots: isNew ? 1 : 0, state: { ...next, pending: undefined } };
 
   const lateMs = at.nowMs - due;
   const isLate = lateMs > LATENESS_TOLERANCE_MS;
@@ -92,12 +92,15 @@ export function decideSlot(slots: Slots, state: SlotState, at: SlotContext): Dec
   if (isTooLate) {
     // Without saved state, this is the daemon's first run, so it has missed nothing.
     const wasExpected = state.lastDueMs === undefined ? 0 : 1;
-    return { ...done, missed: missed + wasExpected, state: markHandled(slots, next, due) };
+    return { ...noStart, missed: missed + wasExpected, state: markHandled(slots, next, due) };
   }
 
-  const pending = next.pending ?? { slotMs: due, startAtMs: (isLate ? at.nowMs : due) + jitter(slots, due, at) };
-  if (at.nowMs < pending.startAtMs) return { ...done, state: { ...next, pending }, wakeAtMs: Math.min(wakeAtMs, pending.startAtMs) };
-  return { ...done, start: due, caughtUp: isLate && lateMs > at.jitterMs + LATENESS_TOLERANCE_MS, state: markHandled(slots, next, due) };
+  const jitterFromMs = isLate ? at.nowMs : due;
+  const pending = next.pending ?? { slotMs: due, startAtMs: jitterFromMs + jitter(slots, due, at) };
+  if (at.nowMs < pending.startAtMs) return { ...noStart, state: { ...next, pending }, wakeAtMs: Math.min(wakeAtMs, pending.startAtMs) };
+
+  const caughtUp = lateMs > at.jitterMs + LATENESS_TOLERANCE_MS;
+  return { ...noStart, start: due, caughtUp, state: markHandled(slots, next, due) };
 }
 
 function markHandled(slots: Slots, state: SlotState, slotMs: number): SlotState {

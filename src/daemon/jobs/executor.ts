@@ -122,6 +122,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     const priority = POOLED_JOB_PRIORITIES[kind];
     // After a hung call, one of the process's threads may still be blocked.
     if (priority !== undefined) return workers[priority].run({ ...options, ...hangHooks }, () => disks.hung.length === 0);
+    // Each other job, such as a backup, gets its own process.
     return runInChild({ ...options, ...hangHooks, subscribeToHungDisks, killTimeoutMs: killTimeoutOf(hooks.signal) });
   };
 }

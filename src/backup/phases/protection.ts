@@ -1,0 +1,38 @@
+/** Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests. */
+import { lapsesOf } from '../../catalog/safeguards.ts';
+import { loadSigner, trustOf } from '../../catalog/signing/settings.ts';
+import { asError } from '../../errors.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Manifest } from '../../format/types.ts';
+import type { SnapshotRun } from './backup-run.ts';
+
+/** A key that cannot be loaded is only a warning, because a backup without a signature is better than none. */
+export function openSigner(run: SnapshotRun): Signer | undefined {
+  try {
+    return loadSigner(run.cluster);
+  } catch (error) {
+    run.warn('not-signed', `the backup is not signed: ${asError(error).message}`);
+    return undefined;
+  }
+}
+
+export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefined, files: Manifest['files']): void {
+  const { request, cluster, catalog, context } = run;
+  const encrypted = cluster.encryption.recipients.length > 0;
+  if (request.acceptLessProtection !== true) {
+    const lapses = lapsesOf(catalog.backups, { encrypted, signed: signer !== undefined, files });
+    // Put these warnings first: the next backup inherits them, and a manifest keeps only the first warnings.
+    run.warnings.unshift(...lapses);
+    for (const { code, message } of lapses) context.logger.warn({ code }, message);
+  }
+  if (!encrypted && cluster.encryption.identity !== undefined)
+    run.warn(
+      'not-encrypted',
+      'the backup is not encrypted: encryption.identity only decrypts, so set encryption.recipients (--recipients) too',
+    );
+  if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)
+    run.warn(
+      'not-signed',
+      'the backup is not signed, so restores ignore it: signing.trusted only verifies, so set signing.key (--signing-key-file) too',
+    );
+}
