@@ -6,9 +6,9 @@
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { plan } from './planner/plan.ts';
-import { predictedPauseMs } from './planner/defrag-rate.ts';
 import type { Action, ClusterState, Plan, Policy, RoundRequest, Rule } from './planner/types.ts';
 import type { MaintenanceRecordStore } from './record/maintenance-record.ts';
+import { RoundWaits } from './round-waits.ts';
 import { awaitCompaction, awaitSnapshot, compact } from './steps/compact.ts';
 import { defragment } from './steps/defrag.ts';
 import { disarm } from './steps/disarm.ts';
@@ -43,93 +43,144 @@ const TRANSIENT_RULES: ReadonlySet<Rule> = new Set([
   'compacting',
 ]);
 
-/** The round waits as long for another process's defragmentation as for its own before it considers it overdue. */
-const OVERDUE_FACTOR = 3;
-
 /** Under NOSPACE, a round is worth starting if an obstacle will soon clear automatically. */
 export function isWorthWaiting(roundPlan: Plan): boolean {
   return roundPlan.noSpace && hasTransientObstacle(roundPlan);
 }
 
 /** @throws WardenError `interrupted`, or the error of the first probe */
-export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const { context, policy, request, cluster, record } = options;
-  const { signal, events, timings } = context;
-  const actions: ActionResult[] = [];
-  let lastPlan: Plan | undefined;
-  let stale = 0;
-  let elsewhere = 0;
-  /** Both deadlines are performance.now() timestamps. */
-  let settleUntil = 0;
-  let waitUntil = 0;
-  let foreignDefragDeadline: number | undefined;
-  try {
-    for (;;) {
-      signal.throwIfAborted();
-      const observation = await probe(options);
-      const currentPlan = plan(observation.state, policy, request);
-      // Before the first step, only NOSPACE recovery waits for obstacles to clear.
-      if (lastPlan === undefined && currentPlan.noSpace) waitUntil = performance.now() + timings.obstacleTimeoutMs;
-      const isRecoveredElsewhere = lastPlan?.noSpace === true && !currentPlan.noSpace && !actions.some((done) => done.action === 'disarm');
-      lastPlan = currentPlan;
-      if (isRecoveredElsewhere) {
-        // Record the disarm, so that this round does not repeat the other process's defragmentations.
-        await record.note({ kind: 'disarmed', atMs: context.now().getTime() }, signal);
-        continue;
-      }
-      const { action, noSpace, refusals } = currentPlan;
-      if (currentPlan.frozenElsewhere === true) {
-        const longestPauseMs = Math.max(0, ...observation.state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
-        foreignDefragDeadline ??= performance.now() + Math.max(timings.overdueMs, OVERDUE_FACTOR * longestPauseMs);
-        if (performance.now() < foreignDefragDeadline) waitUntil = Math.max(waitUntil, performance.now() + timings.obstacleTimeoutMs);
-      } else foreignDefragDeadline = undefined;
-      if (action === undefined) {
-        if (performance.now() < waitUntil && hasTransientObstacle(currentPlan)) {
-          events.progress({ step: 'look', message: refusals[0]?.message ?? 'waiting' });
-          await pause(timings.pollMs, signal);
-          continue;
-        }
-        const outcome = !currentPlan.complete ? 'refused' : actions.length > 0 ? 'done' : 'nothing';
-        if (outcome === 'done' && record.current().failure !== undefined)
-          await record.note({ kind: 'recovered', atMs: context.now().getTime() }, signal);
-        events.logger.info({ outcome, actions: actions.length, why: refusals[0]?.message }, 'the maintenance round finished');
-        return { cluster, outcome, actions, plan: currentPlan, failure: undefined };
-      }
-      if (actions.length >= MAX_ACTIONS)
-        throw unexpectedResult(
-          `the round has not finished after ${actions.length} steps`,
-          'report this with the output of `etcd-warden status`',
-        );
-      const settleLeftMs = settleUntil - performance.now();
-      if (settleLeftMs > 0 && touchesMember(action)) {
-        await settle(settleLeftMs, 'letting the members settle', context);
-        continue;
-      }
-      const outcome = await runAction(action, observation, options);
-      if (!('stale' in outcome)) {
-        const { action: step, member, message } = outcome;
-        actions.push(outcome);
-        events.progress({ step, message, finished: true, ...(member === undefined ? {} : { subject: member }) });
-        stale = 0;
-        waitUntil = performance.now() + timings.obstacleTimeoutMs;
-        if (touchesMember(action)) settleUntil = performance.now() + settleMsOf(noSpace, policy);
-        continue;
-      }
-      events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster changed after the step was planned; replanning');
-      const [changes, limit] = outcome.elsewhere === true ? [++elsewhere, MAX_ACTIONS] : [++stale, MAX_STALE_PLANS];
-      if (changes >= limit)
-        throw unexpectedResult(
-          `the cluster changed ${changes} times between planning a step and running it: ${outcome.stale}`,
-          'retry when the cluster is stable',
-        );
-    }
-  } catch (error) {
-    const failure = errorDetails(error);
-    // The error of an interrupted step explains what is still running in the cluster.
-    if (failure.code === 'interrupted' || lastPlan === undefined) throw error;
-    signal.throwIfAborted();
-    return await recordFailure(options, lastPlan, actions, failure);
+export function runRound(options: RoundOptions): Promise<RoundResult> {
+  return new Round(options).run();
+}
+
+class Round {
+  readonly #options: RoundOptions;
+  readonly #waits: RoundWaits;
+  readonly #actions: ActionResult[] = [];
+  /** Undefined until the first probe has succeeded. */
+  #lastPlan: Plan | undefined;
+  /** Plans that were stale because the cluster changed, since the last step. */
+  #stalePlans = 0;
+  /** Plans that were stale because another process did the same work, in the whole round. */
+  #plansRunElsewhere = 0;
+
+  constructor(options: RoundOptions) {
+    this.#options = options;
+    this.#waits = new RoundWaits(options.context.timings);
   }
+
+  async run(): Promise<RoundResult> {
+    try {
+      return await this.#runSteps();
+    } catch (error) {
+      const failure = errorDetails(error);
+      // The error of an interrupted step explains what is still running in the cluster.
+      if (failure.code === 'interrupted' || this.#lastPlan === undefined) throw error;
+      this.#options.context.signal.throwIfAborted();
+      return recordFailure(this.#options, this.#lastPlan, this.#actions, failure);
+    }
+  }
+
+  async #runSteps(): Promise<RoundResult> {
+    const { context, policy, request, record } = this.#options;
+    for (;;) {
+      context.signal.throwIfAborted();
+      const observation = await probe(this.#options);
+      const previous = this.#lastPlan;
+      const current = plan(observation.state, policy, request);
+      this.#lastPlan = current;
+
+      if (this.#isRecoveredElsewhere(previous, current)) {
+        // Record the disarm, so that this round does not repeat the other process's defragmentations.
+        await record.note({ kind: 'disarmed', atMs: context.now().getTime() }, context.signal);
+        continue;
+      }
+
+      // Before the first step, only NOSPACE recovery waits for obstacles to clear.
+      if (previous === undefined && current.noSpace) this.#waits.restartObstacleTimeout();
+      this.#waits.followForeignDefrag(current, observation.state);
+
+      if (current.action !== undefined) await this.#tryStep(current.action, current, observation);
+      else if (this.#waits.mayWaitForObstacle && hasTransientObstacle(current)) await this.#waitForObstacle(current);
+      else return this.#finish(current);
+    }
+  }
+
+  #isRecoveredElsewhere(previous: Plan | undefined, current: Plan): boolean {
+    const hasAlarmCleared = previous?.noSpace === true && !current.noSpace;
+    const hasDisarmed = this.#actions.some(({ action }) => action === 'disarm');
+    return hasAlarmCleared && !hasDisarmed;
+  }
+
+  /** Runs the step. If the members must settle first, it only waits, because the plan is too old afterwards. */
+  async #tryStep(action: Action, { noSpace }: Plan, observation: Observation): Promise<void> {
+    const { context, policy } = this.#options;
+    if (this.#actions.length >= MAX_ACTIONS)
+      throw unexpectedResult(
+        `the round has not finished after ${this.#actions.length} steps`,
+        'report this with the output of `etcd-warden status`',
+      );
+
+    const { settleLeftMs } = this.#waits;
+    if (settleLeftMs > 0 && touchesMember(action)) {
+      await settle(settleLeftMs, 'letting the members settle', context);
+      return;
+    }
+
+    const outcome = await runAction(action, observation, this.#options);
+    if ('stale' in outcome) {
+      this.#countStalePlan(action, outcome);
+      return;
+    }
+
+    const { action: step, member, message } = outcome;
+    this.#actions.push(outcome);
+    context.events.progress({ step, message, finished: true, ...(member === undefined ? {} : { subject: member }) });
+    this.#stalePlans = 0;
+    this.#waits.restartObstacleTimeout();
+    if (touchesMember(action)) this.#waits.startSettling(settleMsOf(noSpace, policy));
+  }
+
+  /** @throws WardenError `surprise` if the cluster keeps changing */
+  #countStalePlan(action: Action, { stale: reason, elsewhere }: Exclude<StepOutcome, ActionResult>): void {
+    const { logger } = this.#options.context.events;
+    logger.warn({ action: action.kind, reason }, 'the cluster changed after the step was planned; replanning');
+    if (elsewhere === true) {
+      this.#plansRunElsewhere += 1;
+      if (this.#plansRunElsewhere >= MAX_ACTIONS) throw unstableClusterError(this.#plansRunElsewhere, reason);
+    } else {
+      this.#stalePlans += 1;
+      if (this.#stalePlans >= MAX_STALE_PLANS) throw unstableClusterError(this.#stalePlans, reason);
+    }
+  }
+
+  async #waitForObstacle({ refusals }: Plan): Promise<void> {
+    const { events, timings, signal } = this.#options.context;
+    events.progress({ step: 'look', message: refusals[0]?.message ?? 'waiting' });
+    await pause(timings.pollMs, signal);
+  }
+
+  async #finish(last: Plan): Promise<RoundResult> {
+    const { cluster, context, record } = this.#options;
+    const actions = this.#actions;
+    const outcome = outcomeOf(last, actions);
+    const endsEarlierFailure = outcome === 'done' && record.current().failure !== undefined;
+    if (endsEarlierFailure) await record.note({ kind: 'recovered', atMs: context.now().getTime() }, context.signal);
+    context.events.logger.info({ outcome, actions: actions.length, why: last.refusals[0]?.message }, 'the maintenance round finished');
+    return { cluster, outcome, actions, plan: last, failure: undefined };
+  }
+}
+
+function outcomeOf(last: Plan, actions: readonly ActionResult[]): RoundResult['outcome'] {
+  if (!last.complete) return 'refused';
+  return actions.length > 0 ? 'done' : 'nothing';
+}
+
+function unstableClusterError(changes: number, reason: string): Error {
+  return unexpectedResult(
+    `the cluster changed ${changes} times between planning a step and running it: ${reason}`,
+    'retry when the cluster is stable',
+  );
 }
 
 async function runAction(action: Action, observation: Observation, options: RoundOptions): Promise<StepOutcome> {

@@ -1,0 +1,47 @@
+/** Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`. */
+import { predictedPauseMs } from './planner/defrag-rate.ts';
+import type { ClusterState, Plan } from './planner/types.ts';
+import type { StepContext } from './steps/step-context.ts';
+
+/** The round waits as long for another process's defragmentation as for its own before it considers it overdue. */
+const OVERDUE_FACTOR = 3;
+
+export class RoundWaits {
+  readonly #timings: StepContext['timings'];
+  #obstacleDeadline = performance.now();
+  #settledAt = performance.now();
+  /** Undefined unless another process is defragmenting a member. */
+  #foreignDefragDeadline: number | undefined;
+
+  constructor(timings: StepContext['timings']) {
+    this.#timings = timings;
+  }
+
+  get mayWaitForObstacle(): boolean {
+    return performance.now() < this.#obstacleDeadline;
+  }
+
+  get settleLeftMs(): number {
+    return Math.max(0, this.#settledAt - performance.now());
+  }
+
+  restartObstacleTimeout(): void {
+    this.#obstacleDeadline = performance.now() + this.#timings.obstacleTimeoutMs;
+  }
+
+  startSettling(settleMs: number): void {
+    this.#settledAt = performance.now() + settleMs;
+  }
+
+  /** Extends the wait while another process defragments a member, until that is overdue. */
+  followForeignDefrag({ frozenElsewhere }: Plan, { members }: ClusterState): void {
+    if (frozenElsewhere !== true) {
+      this.#foreignDefragDeadline = undefined;
+      return;
+    }
+    const pausesMs = members.filter(({ reachable }) => reachable).map(predictedPauseMs);
+    const overdueMs = Math.max(this.#timings.overdueMs, OVERDUE_FACTOR * Math.max(0, ...pausesMs));
+    this.#foreignDefragDeadline ??= performance.now() + overdueMs;
+    if (performance.now() < this.#foreignDefragDeadline) this.restartObstacleTimeout();
+  }
+}
