@@ -6,7 +6,7 @@
 import type { Bolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
-import { type BoltWriter, createBoltWriter } from '../boltdb/write/writer.ts';
+import { type BoltWriter, type BucketWriter, createBoltWriter } from '../boltdb/write/writer.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
@@ -67,79 +67,153 @@ export async function buildDatabaseAt(options: BuildOptions): Promise<number> {
 const EXPIRED_LEASE_TTL = 60n;
 
 /** @returns the granted TTL of each lease that the changes refer to; 0n if the lease had expired */
-async function writeRecords(
-  writer: BoltWriter,
-  { base, from, to, blocks, signal, onRecords, onHash, onComplete, onDamageAfterTarget, onSegment, onEarlier, onCommon }: BuildOptions,
-): Promise<Map<bigint, bigint>> {
+async function writeRecords(writer: BoltWriter, options: BuildOptions): Promise<ReadonlyMap<bigint, bigint>> {
+  const { blocks, signal, onRecords, onDamageAfterTarget } = options;
   const bucket = writer.bucket('key');
+  const baseCount = await copyBaseRecords(bucket, options);
+
+  const replay = new ChangeLogReplay(bucket, options);
+  for await (const block of untilDamage(blocks, () => replay.hasReachedTarget, onDamageAfterTarget)) {
+    await replay.addBlock(block);
+    signal.throwIfAborted();
+    onRecords?.(baseCount + replay.recordCount);
+  }
+  replay.requireAllRevisions();
+
+  await bucket.end();
+  return replay.leases;
+}
+
+/** Copies the records of the backup, up to the target revision. @returns how many it has read */
+async function copyBaseRecords(bucket: BucketWriter, { base, from, to, signal, onRecords }: BuildOptions): Promise<number> {
+  const isTargetInBase = to < from;
+  const source = await openRecords(base, signal);
   let count = 0;
-  for await (const batch of (await openRecords(base, signal)).records({ signal })) {
+  for await (const batch of source.records({ signal })) {
     for (const { key, value } of batch) {
-      if (to < from && mainOf(key) > to) continue;
-      // In every page the value directly follows its key (boltdb/strict.ts).
-      const added = bucket.add(Buffer.from(key.buffer, key.byteOffset, key.length + value.length), 0, key.length, value.length);
-      if (added !== undefined) await added;
+      if (isTargetInBase && mainOf(key) > to) continue;
+      // One view covers both, because in every page the value directly follows its key (boltdb/strict.ts).
+      const record = Buffer.from(key.buffer, key.byteOffset, key.length + value.length);
+      const flushing = bucket.add(record, 0, key.length, value.length);
+      if (flushing !== undefined) await flushing;
     }
     count += batch.length;
     onRecords?.(count);
   }
-  const leases = new Map<bigint, bigint>();
-  // Bigints would take a tenth of the time. Numbers are exact up to 2^53, which no cluster reaches.
-  const [first, target] = [Number(from), Number(to)];
-  let last = first;
-  let lastSub = -1;
-  let hasAll = false;
-  for await (const bytes of untilDamage(blocks, () => hasAll, onDamageAfterTarget)) {
-    for (let at = 0, end = 0; at < bytes.length; at = end) {
-      end = at + 4 + bytes.readUInt32LE(at);
-      const keyLength = revisionLengthAt(bytes, at);
-      if (keyLength === 0) {
-        const entry = entryAt(bytes, at, 'the store');
-        // The TTL of a lease is recorded some time after the record that refers to it, possibly after `to`.
-        if (entry?.kind === 'lease' && (entry.ttl > 0n || !leases.has(entry.id))) leases.set(entry.id, entry.ttl);
-        if (entry?.kind === 'hash' && entry.revision <= to) onHash?.(entry);
-        if (entry?.kind === 'time') {
-          if (entry.revision <= last) onComplete?.(entry.revision);
-          hasAll ||= entry.revision >= target;
-        }
-        if (entry?.kind === 'header') onSegment?.(entry.header);
-        if (entry?.kind === 'earlier') onEarlier?.(entry.records);
-        continue;
-      }
-      const keyAt = at + PREFIX;
-      const valueLength = end - keyAt - keyLength;
-      if (valueLength < 0) throw damaged('the store', 'a record is too short');
-      const main = bytes.readUInt32BE(keyAt) * 2 ** 32 + bytes.readUInt32BE(keyAt + 4);
-      const sub = bytes.readUInt32BE(keyAt + 13);
-      if (main <= first && main > first - COMPARED_REVISIONS && sub === 0)
-        onCommon?.({ key: bytes.subarray(keyAt, keyAt + keyLength), value: bytes.subarray(keyAt + keyLength, end) });
-      // Two recorders may have stored the same revisions.
-      if (main <= first || main > target || main < last || (main === last && sub <= lastSub)) continue;
-      if (main > last + 1) throw damaged('the store', `revisions ${last + 1} to ${main - 1} are missing`);
-      last = main;
-      lastSub = sub;
-      const added = bucket.add(bytes, keyAt, keyLength, valueLength);
-      if (added !== undefined) await added;
-      count += 1;
-    }
-    signal.throwIfAborted();
-    onRecords?.(count);
+  return count;
+}
+
+/**
+ * Appends the records of the change log that follow the base. This is a hot loop: records are read in place, and it
+ * awaits only when the writer flushes. Revisions are numbers, because bigints would take a tenth of the time. Numbers
+ * are exact up to 2^53, which no cluster reaches.
+ */
+class ChangeLogReplay {
+  readonly #bucket: BucketWriter;
+  readonly #options: BuildOptions;
+  readonly #baseRevision: number;
+  readonly #targetRevision: number;
+  /** The main revision of the last record in the bucket. */
+  #lastMain: number;
+  /** The lowest sub revision that may follow within that main revision. */
+  #nextSub = 0;
+  /** The granted TTL by lease ID. */
+  readonly leases = new Map<bigint, bigint>();
+  recordCount = 0;
+  /** Whether the change log has marked the target revision, or a later one, as complete. */
+  hasReachedTarget = false;
+
+  constructor(bucket: BucketWriter, options: BuildOptions) {
+    this.#bucket = bucket;
+    this.#options = options;
+    this.#baseRevision = Number(options.from);
+    this.#targetRevision = Number(options.to);
+    this.#lastMain = this.#baseRevision;
   }
-  if (last < target) throw damaged('the store', `revisions ${last + 1} to ${to} are missing`);
-  await bucket.end();
-  return leases;
+
+  /** @param bytes complete entries, each of which starts with its length in 4 bytes */
+  async addBlock(bytes: Buffer): Promise<void> {
+    let at = 0;
+    while (at < bytes.length) {
+      const end = at + 4 + bytes.readUInt32LE(at);
+      const keyLength = revisionLengthAt(bytes, at);
+      const isRecord = keyLength !== 0;
+      if (isRecord) {
+        const flushing = this.#addRecord(bytes, at + PREFIX, keyLength, end);
+        if (flushing !== undefined) await flushing;
+      } else {
+        this.#handleMetadata(entryAt(bytes, at, 'the store'));
+      }
+      at = end;
+    }
+  }
+
+  requireAllRevisions(): void {
+    if (this.#lastMain >= this.#targetRevision) return;
+    throw damaged('the store', `revisions ${this.#lastMain + 1} to ${this.#options.to} are missing`);
+  }
+
+  #addRecord(bytes: Buffer, keyAt: number, keyLength: number, end: number): void | Promise<void> {
+    const valueAt = keyAt + keyLength;
+    if (valueAt > end) throw damaged('the store', 'a record is too short');
+    // The key has 8 bytes of main revision, a separator, and 8 bytes of sub revision.
+    const main = bytes.readUInt32BE(keyAt) * 2 ** 32 + bytes.readUInt32BE(keyAt + 4);
+    const sub = bytes.readUInt32BE(keyAt + 13);
+
+    if (main <= this.#baseRevision) {
+      const isCompared = sub === 0 && main > this.#baseRevision - COMPARED_REVISIONS;
+      if (isCompared) this.#options.onCommon?.({ key: bytes.subarray(keyAt, valueAt), value: bytes.subarray(valueAt, end) });
+      return;
+    }
+    if (main > this.#targetRevision) return;
+    const lastMain = this.#lastMain;
+    // Two recorders may have stored the same revisions.
+    const isDuplicate = main < lastMain || (main === lastMain && sub < this.#nextSub);
+    if (isDuplicate) return;
+    if (main > lastMain + 1) throw damaged('the store', `revisions ${lastMain + 1} to ${main - 1} are missing`);
+
+    this.#lastMain = main;
+    this.#nextSub = sub + 1;
+    this.recordCount += 1;
+    return this.#bucket.add(bytes, keyAt, keyLength, end - valueAt);
+  }
+
+  #handleMetadata(entry: SegmentEntry | undefined): void {
+    const { to, onHash, onComplete, onSegment, onEarlier } = this.#options;
+    switch (entry?.kind) {
+      case 'lease':
+        // Take leases from after the target too: a TTL is recorded some time after the record that refers to it.
+        if (entry.ttl > 0n || !this.leases.has(entry.id)) this.leases.set(entry.id, entry.ttl);
+        break;
+      case 'hash':
+        if (entry.revision <= to) onHash?.(entry);
+        break;
+      case 'time':
+        if (entry.revision <= this.#lastMain) onComplete?.(entry.revision);
+        if (entry.revision >= this.#targetRevision) this.hasReachedTarget = true;
+        break;
+      case 'header':
+        onSegment?.(entry.header);
+        break;
+      case 'earlier':
+        onEarlier?.(entry.records);
+        break;
+      default:
+        break;
+    }
+  }
 }
 
 /** Tolerates damage after the target revision, because that part only provides the TTL of some leases. */
 async function* untilDamage(
   blocks: AsyncIterable<Buffer>,
-  hasAll: () => boolean,
+  hasReachedTarget: () => boolean,
   onDamageAfterTarget: BuildOptions['onDamageAfterTarget'],
 ): AsyncGenerator<Buffer> {
   try {
     yield* blocks;
   } catch (error) {
-    if (!hasAll() || !(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
+    if (!hasReachedTarget() || !(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
     onDamageAfterTarget?.(error);
   }
 }

@@ -40,42 +40,81 @@ export interface Start {
   readonly adopt: string | undefined;
 }
 
+type Position = Omit<Start, 'adopt'>;
+
+/** The part of the inputs that applies to the running cluster. */
+interface Known {
+  /** The saved state, unless it belongs to a different cluster. */
+  readonly saved: RecordingState | undefined;
+  /** The newest backup, if the cluster continues it. */
+  readonly base: NewestBackup | undefined;
+  /** The saved need for a backup, unless the base meets it. */
+  readonly need: BackupNeed | undefined;
+  readonly adopt: Start['adopt'];
+}
+
 /** @throws WardenError `store-unavailable` if only the stores can show where to resume */
-export function chooseStart({ clusterId, revision, generation, backup, ranges, state, broken, nowMs }: StartInputs): Start {
-  const own = state?.clusterId === clusterId ? state : undefined;
-  const current = generation === 'same' ? backup : undefined;
-  const need = own?.need !== undefined && meetsNeed(current, own.need) ? undefined : own?.need;
-  const isPending = own !== undefined && own.lineage === undefined;
-  const adopt = isPending && need === undefined ? current?.lineage : undefined;
-  const startPending = (reason: BreakReason, last: bigint): Start => ({
-    lineage: undefined,
-    last,
-    need: { reason, sinceMs: nowMs, from: last + 1n },
-    adopt,
-  });
-  if (broken?.reason === 'other-history') return startPending('other-history', revision);
+export function chooseStart(inputs: StartInputs): Start {
+  const known = knownOf(inputs);
+  return { ...choosePosition(inputs, known), adopt: known.adopt };
+}
+
+function knownOf({ clusterId, generation, backup, state }: StartInputs): Known {
+  const saved = state?.clusterId === clusterId ? state : undefined;
+  const base = generation === 'same' ? backup : undefined;
+  if (saved === undefined) return { saved, base, need: undefined, adopt: undefined };
+  if (saved.need !== undefined && !meetsNeed(base, saved.need)) return { saved, base, need: saved.need, adopt: undefined };
+  const wasPending = saved.lineage === undefined;
+  return { saved, base, need: undefined, adopt: wasPending ? base?.lineage : undefined };
+}
+
+function choosePosition(inputs: StartInputs, known: Known): Position {
+  const { revision, generation, broken, nowMs } = inputs;
+  const { saved, base, need, adopt } = known;
+  if (broken?.reason === 'other-history') return startPending('other-history', revision, nowMs);
+
   if (broken?.reason === 'jump' || broken?.reason === 'compacted') {
     const last = broken.next - 1n;
-    // A backup that was taken in the meantime holds the changes up to its revision.
-    if (current !== undefined && current.revision >= last) return { lineage: current.lineage, last, need, adopt };
-    return startPending(broken.reason, last);
+    // A backup that was taken in the meantime closes the gap, because it holds the changes up to its revision.
+    if (base !== undefined && base.revision >= last) return { lineage: base.lineage, last, need };
+    return startPending(broken.reason, last, nowMs);
   }
-  const stored = ranges.at(-1)?.last;
-  if (isPending && adopt === undefined)
-    return broken?.reason === 'folder-full'
-      ? startPending('folder-full', revision)
-      : { lineage: undefined, last: own.recorded, need: own.need, adopt };
+
+  const isStillPending = saved !== undefined && saved.lineage === undefined && adopt === undefined;
+  if (isStillPending) {
+    if (broken?.reason === 'folder-full') return startPending('folder-full', revision, nowMs);
+    return resumeSaved(saved);
+  }
+
   if (generation === undefined) {
-    if (own === undefined)
-      throw new WardenError('store-unavailable', 'no store responds, so the recorder cannot determine which changes are already recorded');
-    return { lineage: own.lineage, last: own.recorded, need: own.need, adopt };
+    if (saved !== undefined) return resumeSaved(saved);
+    throw new WardenError('store-unavailable', 'no store responds, so the recorder cannot determine which changes are already recorded');
   }
-  if (current === undefined) return startPending(generation === 'first' ? 'no-backup' : 'other-history', revision);
-  if (broken?.reason === 'folder-full')
-    return { lineage: current.lineage, last: stored ?? current.revision, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n }, adopt };
-  // Another daemon may have recorded more in the meantime.
-  const last = adopt !== undefined && (stored === undefined || own!.recorded > stored) ? own!.recorded : (stored ?? current.revision);
-  return { lineage: current.lineage, last, need, adopt };
+
+  if (base !== undefined) return resumeStored(base, inputs, known);
+  return startPending(generation === 'first' ? 'no-backup' : 'other-history', revision, nowMs);
+}
+
+/** Requests a backup. Until it exists, the changes after `last` are pending: they wait in the local directory. */
+function startPending(reason: BreakReason, last: bigint, nowMs: number): Position {
+  return { lineage: undefined, last, need: { reason, sinceMs: nowMs, from: last + 1n } };
+}
+
+function resumeSaved({ lineage, recorded, need }: RecordingState): Position {
+  return { lineage, last: recorded, need };
+}
+
+/** Resumes at the end of the base's change log, or at the base itself if it has none. */
+function resumeStored(base: NewestBackup, { ranges, broken, nowMs }: StartInputs, { saved, need, adopt }: Known): Position {
+  const { lineage } = base;
+  const lastStored = ranges.at(-1)?.last;
+  const last = lastStored ?? base.revision;
+  if (broken?.reason === 'folder-full') return { lineage, last, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n } };
+  if (saved === undefined || adopt === undefined) return { lineage, last, need };
+
+  // Resume after the adopted changes, unless another daemon has recorded more in the meantime.
+  const isAhead = lastStored === undefined || saved.recorded > lastStored;
+  return { lineage, last: isAhead ? saved.recorded : last, need };
 }
 
 /** After these breaks, a backup that started earlier does not help, even if it has the revision. */
