@@ -30,47 +30,75 @@ interface ListingOptions {
 }
 
 /** Yields the clusters in listing order. Keeps the objects of one cluster in memory. */
-async function* listStoreClusters(
-  store: Store,
-  { signal, namesOnly = false, onResponse = () => {}, onForeign }: ListingOptions,
-): AsyncGenerator<ListedCluster> {
-  let directory = '';
-  let isOurs = false;
-  let objects: ObjectInfo[] = [];
-  let irrelevant = 0;
-  for (let startAfter: string | undefined = ''; startAfter !== undefined;) {
-    const pages: AsyncIterable<ObjectInfo> = store.list('', startAfter === '' ? { signal } : { signal, startAfter });
-    startAfter = undefined;
-    for await (const info of pages) {
-      onResponse();
-      const { key } = info;
-      const slash = key.indexOf('/');
+async function* listStoreClusters(store: Store, options: ListingOptions): AsyncGenerator<ListedCluster> {
+  const { signal, onResponse } = options;
+  let directory: TopDirectory | undefined;
+  let listing = store.list('', { signal });
+  for (;;) {
+    let directoryToSkip: string | undefined;
+    for await (const info of listing) {
+      onResponse?.();
+      const slash = info.key.indexOf('/');
       if (slash <= 0) continue;
-      if (slash !== directory.length || !key.startsWith(directory)) {
-        if (isOurs) yield { name: directory, objects };
-        [directory, isOurs, objects, irrelevant] = [key.slice(0, slash), false, [], 0];
+      const name = info.key.slice(0, slash);
+      if (directory?.name !== name) {
+        if (directory?.isCluster === true) yield directory;
+        directory = new TopDirectory(name, store, options);
       }
-      const parsed = NAME.test(directory) ? parseKey(key) : undefined;
-      if (parsed === undefined && onForeign !== undefined) {
-        startAfter = endOf(onForeign(key));
-        if (startAfter === undefined) continue;
-        break;
-      }
-      isOurs ||= parsed !== undefined;
-      if (!namesOnly && parsed !== undefined && parsed.type !== 'changes') objects.push(info);
-      else irrelevant += 1;
-      if (irrelevant < (namesOnly && store.spoolDirectory !== undefined && isOurs ? SKIP_AFTER_FILES : SKIP_AFTER_OBJECTS)) continue;
-      startAfter = endOf(namesOnly || !isOurs ? directory : parsed?.type === 'changes' ? `${directory}/changes` : undefined);
-      irrelevant = 0;
-      if (startAfter !== undefined) break;
+      directoryToSkip = directory.add(info);
+      if (directoryToSkip !== undefined) break;
     }
+    if (directoryToSkip === undefined) break;
+    listing = store.list('', { signal, startAfter: endOf(directoryToSkip) });
   }
-  if (isOurs) yield { name: directory, objects };
+  if (directory?.isCluster === true) yield directory;
+}
+
+/** Collects the objects of one top-level directory, and decides when the listing should skip ahead. */
+class TopDirectory implements ListedCluster {
+  readonly name: string;
+  readonly objects: ObjectInfo[] = [];
+  /** Whether an etcd-warden object was found so far. */
+  isCluster = false;
+  readonly #hasClusterName: boolean;
+  readonly #isLocal: boolean;
+  readonly #options: ListingOptions;
+  #irrelevantCount = 0;
+
+  constructor(name: string, store: Store, options: ListingOptions) {
+    this.name = name;
+    this.#hasClusterName = NAME.test(name);
+    this.#isLocal = store.spoolDirectory !== undefined;
+    this.#options = options;
+  }
+
+  /** @returns a directory whose remaining objects the listing should skip */
+  add(info: ObjectInfo): string | undefined {
+    const { namesOnly = false, onForeign } = this.#options;
+    const parsed = this.#hasClusterName ? parseKey(info.key) : undefined;
+    const isOurs = parsed !== undefined;
+    if (!isOurs && onForeign !== undefined) return onForeign(info.key);
+    if (isOurs) this.isCluster = true;
+
+    const isChangeLog = parsed?.type === 'changes';
+    if (isOurs && !isChangeLog && !namesOnly) {
+      this.objects.push(info);
+      return undefined;
+    }
+
+    this.#irrelevantCount += 1;
+    const skipsEarly = namesOnly && this.#isLocal && this.isCluster;
+    const limit = skipsEarly ? SKIP_AFTER_FILES : SKIP_AFTER_OBJECTS;
+    if (this.#irrelevantCount < limit) return undefined;
+    this.#irrelevantCount = 0;
+    if (namesOnly || !this.isCluster) return this.name;
+    return isChangeLog ? `${this.name}/changes` : undefined;
+  }
 }
 
 /** Returns a key that sorts after all keys in the directory, because `0` is the character after `/`. */
-function endOf(directory: string | undefined): string | undefined {
-  return directory === undefined ? undefined : `${directory}0`;
+function endOf(directory: string): string {
+  return `${directory}0`;
 }
 
 /** Returns the sorted names of all clusters that have an etcd-warden object in these stores. */
@@ -118,8 +146,13 @@ export async function* listClustersInLockstep(stores: readonly Store[], options:
     const keys = cursors.flatMap(({ head }) => (head === undefined ? [] : [`${head.name}/`])).sort(compareKeys);
     const [first] = keys;
     if (first === undefined) return;
-    const holders = cursors.filter(({ head }) => head !== undefined && `${head.name}/` === first);
-    yield { name: first.slice(0, -1), listed: new Map(holders.map(({ store, head }) => [store, head!.objects])) };
+    const name = first.slice(0, -1);
+    const listed = new Map<Store, readonly ObjectInfo[]>();
+    for (const { store, head } of cursors) {
+      if (head?.name === name) listed.set(store, head.objects);
+    }
+    yield { name, listed };
+    const holders = cursors.filter(({ store }) => listed.has(store));
     await Promise.all(holders.map((cursor) => cursor.advance()));
   }
 }

@@ -2,11 +2,11 @@
  * Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
  * reports other unexpected objects in `oddities`.
  */
-import { type ParsedKey, parseKey } from '../../format/object-keys.ts';
+import { parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { Store, SweepReport } from '../../store/types.ts';
 import { hasFilesForOthers, sourcesOf } from '../copies.ts';
-import { isPublished, checkRemoval } from './removal-guard.ts';
+import { isPublished, checkRemoval, type RemovalRequest } from './removal-guard.ts';
 import { recoverHeldManifest } from './manifest-recovery.ts';
 import { deleteAll, type KeptObject } from './remove.ts';
 import type { Backup, Catalog } from '../types.ts';
@@ -35,55 +35,122 @@ export interface SweepResult {
   readonly store: SweepReport;
 }
 
+/** An object whose backup has no manifest in this store. */
+interface ParsedLeftover {
+  readonly key: string;
+  readonly type: 'data' | 'index' | 'files' | 'check';
+  /** The ID of its backup. */
+  readonly id: string;
+  /** The time in its key. */
+  readonly timeMs: number;
+  readonly modified: Date;
+}
+
 export async function sweepCluster(store: Store, options: SweepClusterOptions): Promise<SweepResult> {
-  const { catalog, stores, graceMs, now, signal, isWanted, keepFiles = false } = options;
-  const before = now.getTime() - graceMs;
-  const isOld = (modified: Date, timeMs: number): boolean => modified.getTime() < before && timeMs < before;
-  const alive = idsElsewhere(catalog, store.name);
-  const removed: string[] = [];
-  const kept: KeptObject[] = [];
-  const restored: string[] = [];
-  async function remove(key: string): Promise<void> {
-    const result = await deleteAll(store, [key], signal);
-    removed.push(...result.removed);
-    kept.push(...result.kept);
+  const { graceMs, now, signal } = options;
+  const sweep = new ClusterSweep(store, options);
+  await sweep.removeOrphanedBackupObjects();
+  // Checks come second, because they stay as long as their backup has other objects.
+  await sweep.removeOrphanedChecks();
+  const temporary = await store.sweep({ olderThanMs: graceMs, now, signal });
+  return { removed: sweep.removed, kept: sweep.kept, restored: sweep.restored, store: temporary };
+}
+
+class ClusterSweep {
+  readonly removed: string[] = [];
+  readonly kept: KeptObject[] = [];
+  readonly restored: string[] = [];
+  readonly #store: Store;
+  readonly #options: SweepClusterOptions;
+  readonly #leftovers: readonly ParsedLeftover[];
+  readonly #newestVerified: Backup | undefined;
+  readonly #previouslyPublished: ReadonlySet<string>;
+  /** The backups whose checks must stay. */
+  readonly #survivingIds: Set<string>;
+
+  constructor(store: Store, options: SweepClusterOptions) {
+    const { catalog, now } = options;
+    this.#store = store;
+    this.#options = options;
+    this.#leftovers = parseLeftovers(catalog, store.name);
+    this.#newestVerified = newestVerified(catalog, store.name, now.getTime());
+    this.#previouslyPublished = previouslyPublished(this.#leftovers);
+    this.#survivingIds = idsElsewhere(catalog, store.name);
   }
 
-  const leftovers = catalog.leftovers
-    .filter((each) => each.store === store.name)
-    .map(({ key, modified }) => ({ key, modified, parsed: parseKey(key) }));
-  const reachable = stores.filter(({ name }) => !catalog.unreachable.some((each) => each.store === name));
-  const newer = newestVerified(catalog, store.name, now.getTime());
-  const published = previouslyPublished(leftovers.flatMap(({ parsed }) => parsed ?? []));
-  const filesInUse = new Set(
-    catalog.backups.filter((backup) => hasFilesForOthers(backup, store.name, sourcesOf(backup))).map(({ id }) => id),
-  );
-  for (const { key, modified, parsed } of leftovers) {
-    if (parsed?.type !== 'data' && parsed?.type !== 'index' && parsed?.type !== 'files') continue;
-    const { id } = parsed;
-    if (parsed.type === 'files' && (keepFiles || filesInUse.has(id))) continue;
-    const timeMs = timeOfId(id)!;
-    const request = { cluster: catalog.cluster, id, stores: reachable, newer: newer?.id, signal };
-    if (parsed.type === 'data' && (await recoverHeldManifest(store, request, now))) restored.push(id);
-    // An operator may have deleted the manifest by mistake, so the data stays until the store has a newer verified
-    // backup, and for as long as the rules would keep it. Checking for the manifest again catches a slow backup that
-    // was published after the listing.
-    const isOrphaned =
-      isOld(modified, timeMs) &&
-      newer !== undefined &&
-      timeMs < newer.timeMs &&
-      !(published.has(id) && isWanted?.(id) === true) &&
-      // An unreachable store may have a hold.
-      catalog.unreachable.length === 0 &&
-      !(await isPublished(store, catalog.cluster, id, signal)) &&
-      (await checkRemoval(store, request)) === undefined;
-    if (isOrphaned) await remove(key);
-    else alive.add(id);
+  /** Removes data, key indexes and host files. A held backup gets its manifest back instead. */
+  async removeOrphanedBackupObjects(): Promise<void> {
+    const { catalog, stores, now, signal, keepFiles = false } = this.#options;
+    const reachable = stores.filter(({ name }) => !catalog.unreachable.some(({ store }) => store === name));
+    const filesInUse = idsWithFilesForOthers(catalog, this.#store.name);
+    for (const leftover of this.#leftovers) {
+      const { key, type, id } = leftover;
+      if (type === 'check') continue;
+      if (type === 'files' && (keepFiles || filesInUse.has(id))) continue;
+
+      const request = { cluster: catalog.cluster, id, stores: reachable, newer: this.#newestVerified?.id, signal };
+      if (type === 'data') {
+        const isRestored = await recoverHeldManifest(this.#store, request, now);
+        if (isRestored) this.restored.push(id);
+      }
+      if (await this.#mayRemove(leftover, request)) await this.#remove(key);
+      else this.#survivingIds.add(id);
+    }
   }
-  // An unreachable store may have the backup that a check belongs to.
-  for (const { key, modified, parsed } of catalog.unreachable.length === 0 ? leftovers : [])
-    if (parsed?.type === 'check' && isOld(modified, parsed.timeMs) && !alive.has(parsed.id)) await remove(key);
-  return { removed, kept, restored, store: await store.sweep({ olderThanMs: graceMs, now, signal }) };
+
+  async removeOrphanedChecks(): Promise<void> {
+    // An unreachable store may have the backup that a check belongs to.
+    if (this.#options.catalog.unreachable.length > 0) return;
+    for (const check of this.#leftovers.filter(({ type }) => type === 'check')) {
+      if (this.#isOld(check) && !this.#survivingIds.has(check.id)) await this.#remove(check.key);
+    }
+  }
+
+  async #mayRemove(leftover: ParsedLeftover, request: RemovalRequest): Promise<boolean> {
+    const { catalog, isWanted, signal } = this.#options;
+    const { id, timeMs } = leftover;
+    if (!this.#isOld(leftover)) return false;
+    // An operator may have deleted the manifest by mistake, so the data stays until the store has a newer verified
+    // backup, and for as long as the rules would keep it.
+    const hasNewerBackup = this.#newestVerified !== undefined && this.#newestVerified.timeMs > timeMs;
+    if (!hasNewerBackup) return false;
+    if (this.#previouslyPublished.has(id) && isWanted?.(id) === true) return false;
+    // An unreachable store may have a hold.
+    if (catalog.unreachable.length > 0) return false;
+    // Check for the manifest again, because a slow backup may have been published after the listing.
+    if (await isPublished(this.#store, catalog.cluster, id, signal)) return false;
+    const refusal = await checkRemoval(this.#store, request);
+    return refusal === undefined;
+  }
+
+  #isOld({ modified, timeMs }: ParsedLeftover): boolean {
+    const cutoffMs = this.#options.now.getTime() - this.#options.graceMs;
+    return modified.getTime() < cutoffMs && timeMs < cutoffMs;
+  }
+
+  async #remove(key: string): Promise<void> {
+    const { removed, kept } = await deleteAll(this.#store, [key], this.#options.signal);
+    this.removed.push(...removed);
+    this.kept.push(...kept);
+  }
+}
+
+function parseLeftovers(catalog: Catalog, store: string): ParsedLeftover[] {
+  const leftovers: ParsedLeftover[] = [];
+  for (const { key, modified } of catalog.leftovers.filter((each) => each.store === store)) {
+    const parsed = parseKey(key);
+    const belongsToBackup = parsed !== undefined && 'id' in parsed;
+    if (!belongsToBackup || parsed.type === 'manifest') continue;
+    const timeMs = parsed.type === 'check' ? parsed.timeMs : timeOfId(parsed.id);
+    if (timeMs !== undefined) leftovers.push({ key, type: parsed.type, id: parsed.id, timeMs, modified });
+  }
+  return leftovers;
+}
+
+/** Returns the backups on other stores whose host files are kept in this one. */
+function idsWithFilesForOthers({ backups }: Catalog, store: string): ReadonlySet<string> {
+  const owners = backups.filter((backup) => hasFilesForOthers(backup, store, sourcesOf(backup)));
+  return new Set(owners.map(({ id }) => id));
 }
 
 function newestVerified({ backups }: Catalog, store: string, nowMs: number): Backup | undefined {
@@ -97,11 +164,10 @@ function newestVerified({ backups }: Catalog, store: string, nowMs: number): Bac
  * Returns the backups whose data once had a manifest, as shown by an index or a check, which are written after the
  * manifest. A backup that was killed has neither.
  */
-function previouslyPublished(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
-  const idsOf = (...types: readonly ParsedKey['type'][]): Set<string> =>
-    new Set(leftovers.flatMap((parsed) => ('id' in parsed && types.includes(parsed.type) ? [parsed.id] : [])));
-  const later = idsOf('index', 'check');
-  return new Set([...idsOf('data')].filter((id) => later.has(id)));
+function previouslyPublished(leftovers: readonly ParsedLeftover[]): ReadonlySet<string> {
+  const idsOf = (wanted: ParsedLeftover['type']): string[] => leftovers.filter(({ type }) => type === wanted).map(({ id }) => id);
+  const withLaterObject = new Set([...idsOf('index'), ...idsOf('check')]);
+  return new Set(idsOf('data').filter((id) => withLaterObject.has(id)));
 }
 
 /** Returns the backups that have any object on another store. */
