@@ -148,7 +148,7 @@ const UPLOAD_UNFINISHED_MESSAGE = 'did not finish the upload in time, but anothe
 
 function storeSlowError(name: string, detail: string): WardenError {
   return new WardenError('store-slow', `${name} ${detail}`, {
-    hint: 'the daemon copies the backup to this store later; without a daemon, run `etcd-warden copy --missing`',
+    hint: 'the daemon or `run --once` copies the backup to this store later; otherwise, run `etcd-warden copy --missing`',
   });
 }
 

@@ -261,7 +261,7 @@ export class MaintenanceSchedule {
     };
     const isRepeated = before?.outcome === outcome && rulesIn(before) === rulesIn(round);
     if (outcome === 'failed')
-      logger.error({ ...fields, error: failure }, 'maintenance stopped after an unexpected result; the daemon will retry later');
+      logger.error({ ...fields, error: failure }, 'maintenance stopped after an unexpected result; a later round will retry');
     else if (outcome === 'refused' && !isRepeated) logger.warn(fields, LOG_MESSAGES.maintenanceRefused);
     else logger[actions.length > 0 ? 'info' : 'debug'](fields, 'maintenance finished');
   }
@@ -272,7 +272,7 @@ export class MaintenanceSchedule {
     const { enabled, stores } = this.#config.backup;
     if (clock.monotonicMs() - this.#backupMs < RECOVERY_BACKUP_INTERVAL_MS || !enabled || stores.length === 0) return;
     this.#backupMs = clock.monotonicMs();
-    logger.info({}, 'NOSPACE recovery needs a backup, which the daemon is taking now');
+    logger.info({}, 'NOSPACE recovery needs a backup, which is starting now');
     void this.#takeBackup().then(() => {
       // A round that is already waiting for the backup to finish will find it.
       if (this.#run === undefined) this.#replanMs = 0;
@@ -299,7 +299,7 @@ export class MaintenanceSchedule {
     this.#error = failureAt(clock.now(), error);
     this.#attempts += 1;
     this.#retryLater(this.#attempts);
-    logger[isRepeated ? 'debug' : 'warn']({ error }, 'maintenance failed; the daemon will retry');
+    logger[isRepeated ? 'debug' : 'warn']({ error }, 'maintenance failed; the next round will retry');
   }
 
   #progress() {

@@ -271,7 +271,7 @@ export class PostBackupTasks {
     if (job.kind === 'survey' && result.code !== 'interrupted') this.#markStoresUnlisted(result);
     if (job.kind === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
     if (result.code !== 'interrupted')
-      logger.warn({ verb: job.kind, error: result }, 'a post-backup task failed; the daemon will retry it');
+      logger.warn({ verb: job.kind, error: result }, 'a post-backup task failed; it will be retried, at the latest after the next backup');
     return undefined;
   }
 
@@ -438,7 +438,7 @@ export class PostBackupTasks {
       const lines = await this.#run({ kind: 'copy', request: { cluster: this.#config.name } });
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
       for (const { id, to, error } of failed)
-        logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');
+        logger.warn({ id, to, error }, 'a missing copy could not be completed; it will be retried, at the latest after the next backup');
       await this.#takeInventory();
       if (wereWaiting && !this.#hasWaitingBackups()) {
         this.#pruneDue = true;

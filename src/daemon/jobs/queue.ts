@@ -186,7 +186,7 @@ export class JobQueue {
   async close(): Promise<void> {
     this.#closed = true;
     for (const { kind, stop } of this.#inState('running'))
-      if (STOPPED_IMMEDIATELY.has(kind)) stop.abort(new WardenError('interrupted', 'the daemon is shutting down'));
+      if (STOPPED_IMMEDIATELY.has(kind)) stop.abort(new WardenError('interrupted', 'etcd-warden is shutting down'));
     for (const entry of this.#inState('queued')) this.#drop(entry);
     if (this.running > 0) await this.#idle.promise;
   }
@@ -303,7 +303,7 @@ export class JobQueue {
   }
 
   #drop(entry: Entry): void {
-    this.#finish(entry, { ok: false, error: new WardenError('interrupted', 'the daemon is shutting down') });
+    this.#finish(entry, { ok: false, error: new WardenError('interrupted', 'etcd-warden is shutting down') });
   }
 
   #finish(entry: Entry, outcome: Outcome): void {

@@ -31,7 +31,7 @@ export function serveJob(runJob: RunJob): void {
 
   function dispatchToHostedJob(id: string, message: StartMessage | { readonly type: 'stop' }): void {
     if (message.type === 'stop') {
-      hostedJobs.get(id)?.abort('the daemon no longer needs it');
+      hostedJobs.get(id)?.abort('the job is no longer needed');
       return;
     }
     const forward: Send = (inner) => send({ type: 'from', id, message: inner });
@@ -45,14 +45,14 @@ export function serveJob(runJob: RunJob): void {
   }
 
   process.on('message', (message: ParentMessage) => {
-    if (message.type === 'stop') abort('the daemon is shutting down');
+    if (message.type === 'stop') abort('etcd-warden is shutting down');
     else if (message.type === 'yield') own.requestYield();
     else if (message.type === 'hangs') markDisksHung(message.folders);
     else if (message.type === 'to') dispatchToHostedJob(message.id, message.message);
     else own.start(message);
   });
   process.on('disconnect', () => {
-    abort('the daemon has died');
+    abort('the parent process has died');
     setTimeout(() => process.exit(130), ORPHAN_GRACE_MS).unref();
     if (!own.hasStarted) process.exit(130);
   });

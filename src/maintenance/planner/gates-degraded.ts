@@ -28,7 +28,7 @@ export function backedUp({ state, down }: View): Check {
     });
   return refused('not-saved', message, {
     hint: ({ all }) =>
-      `the daemon will take a backup now and then continue${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
+      `the recovery continues after a backup, which the daemon and \`run --once\` take automatically${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
   });
 }
 

@@ -108,7 +108,7 @@ function tooSoon(view: View): Check {
   if (request.kind !== 'routine' && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
   return refused(
     'disarm-too-soon',
-    `${message}; the daemon disarms it at most once every ${formatDurationShort(MIN_DISARM_INTERVAL_MS)}, unless half of the quota is free`,
+    `${message}; scheduled maintenance disarms it at most once every ${formatDurationShort(MIN_DISARM_INTERVAL_MS)}, unless half of the quota is free`,
     {
       hint: ({ all }) =>
         `find the client that fills the database, delete its keys, or raise the quota${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,

@@ -10,7 +10,7 @@ import type { Store } from '../types.ts';
 export function closedStore({ name, path }: LocalStoreConfig, reason: string): Store {
   const refuse = (): never => {
     throw new WardenError('store-unavailable', reason, {
-      hint: 'check the disk or the file server, and the kernel log; the daemon resumes using this store when the disk responds',
+      hint: 'check the disk or the file server, and the kernel log; this store is used again when the disk responds',
     });
   };
   const refuseLater = async (): Promise<never> => Promise.resolve().then(refuse);

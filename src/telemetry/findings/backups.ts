@@ -68,7 +68,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'a store cannot be read',
     why: 'New backups go only to the other stores, which prune backups in the meantime only if they run short of space.',
-    act: 'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause. The daemon then copies the missing backups.',
+    act: 'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause. The daemon or the next `run --once` then copies the missing backups.',
   },
   'store-refuses': {
     verdict: 'bad',

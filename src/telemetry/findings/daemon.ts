@@ -9,7 +9,7 @@ export const DAEMON_FINDINGS = {
     why: "The store's backups cannot be read, and new backups go only to the other stores. Processes that are blocked on the disk cannot be killed.",
     ...actWithNote(
       'Check the disk or its NFS server, and the kernel log: docs/backups.md.',
-      'When the disk responds again, the daemon copies the missing backups.',
+      'When the disk responds again, the daemon or the next `run --once` copies the missing backups.',
     ),
   },
   'watch-incomplete': {
@@ -44,7 +44,7 @@ export const DAEMON_FINDINGS = {
     verdict: 'warn',
     title: 'the last maintenance round failed',
     why: 'Without compaction and defragmentation, the database can reach its quota.',
-    act: 'Fix the reported cause. The daemon retries automatically.',
+    act: 'Fix the reported cause. The next maintenance round retries.',
   },
   'maintenance-refused': {
     verdict: 'warn',

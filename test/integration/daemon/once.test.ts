@@ -79,6 +79,8 @@ async function runOnce(exitCode: number, setup: Setup = {}): Promise<Record<stri
   const { running, readMessage } = start(setup);
   const result = await running.done;
   expect(result.code, result.stderr + result.stdout).toBe(exitCode);
+  // A single run has no daemon that could do anything later.
+  expect(result.stderr + result.stdout + JSON.stringify(receiver.heard)).not.toMatch(/the daemon (will|retries|then|copies|is taking)/i);
   expect(pathsOf(result.json()).filter((path) => isUndocumented(path, JSON_FIELDS))).toEqual([]);
   const { clusters } = result.json<{ clusters: { parts: { part: string; outcome: string }[] }[] }>();
   return { ...Object.fromEntries(clusters[0]!.parts.map(({ part, outcome }) => [part, outcome])), message: readMessage() };
