@@ -4,7 +4,7 @@ import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
 import { buildCluster } from './build-cluster.ts';
 import { buildDaemon } from './build-daemon.ts';
 import { buildStore } from './build-store.ts';
-import { chooseFile } from './choose-file.ts';
+import { chooseFile, type ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
 import { realFiles, type FileAccess } from './file-access.ts';
@@ -77,6 +77,8 @@ interface LoadContext {
   readonly cwd: string;
   readonly files: FileAccess;
   readonly now: Date;
+  readonly uid: number;
+  readonly copy: boolean;
   readonly uses: readonly Use[];
   readonly followsSchedule: boolean;
   readonly problems: ConfigProblem[];
@@ -85,15 +87,70 @@ interface LoadContext {
   readonly local: LoadInput['local'];
 }
 
+interface ConfigFile extends ChosenFile {
+  readonly content: FileContent;
+}
+
+interface StoreSelection {
+  /** The stores of the file, and those that `--from` and `--to` give by address. */
+  readonly stores: Config['stores'];
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  /** Replaces `backup.stores` in every cluster. */
+  readonly override: { readonly value: readonly string[]; readonly origin: Origin } | undefined;
+}
+
+/** The value of `--cluster`. */
+interface ClusterSelection {
+  readonly name: string;
+  readonly prefix?: string;
+  readonly origin: Origin;
+}
+
 /** @throws ConfigError with all errors */
 export function loadConfig(input: LoadInput = {}): LoadedConfig {
-  const loading: LoadContext = {
+  const loading = createContext(input);
+  const file = readConfigFile(loading);
+  const content = file?.content;
+  const daemon = loadDaemon(loading, content);
+  // Stop at an unreadable file: further errors would only result from it.
+  if (file !== undefined && !isReadable(file)) throw configErrorOf(loading.problems, file);
+
+  const selection = selectStores(loading, content);
+  const cluster = selectCluster(loading, daemon.watch);
+  const config: Config = {
+    file: file?.path,
+    clusters: loadClusters(loading, content, cluster?.name, selection),
+    watched: daemon.watch ? loadWatched(loading, content, Object.keys(selection.stores)) : undefined,
+    stores: selection.stores,
+    ...daemon,
+    ...(loading.flags['includeDeleted'] === true && { includeDeleted: true }),
+  };
+
+  crossCheck(loading, file, config, cluster);
+  if (loading.problems.length > 0) throw configErrorOf(withoutDuplicates(loading.problems), file);
+
+  return {
+    ...scopeToPrefix(config, cluster?.prefix),
+    entries: loading.entries,
+    origins: Object.fromEntries(loading.entries.map((entry) => [entry.path, entry.origin])),
+    warnings: warningsOf(loading),
+    hasConnection: file !== undefined || hasConnectionOptions(loading),
+    ...(input.local !== undefined && { local: input.local }),
+    selected: { cluster: cluster?.name, from: selection.from, to: selection.to },
+  };
+}
+
+function createContext(input: LoadInput): LoadContext {
+  return {
     flags: input.flags ?? {},
     overridableOptions: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
     env: input.env ?? process.env,
     cwd: input.cwd ?? process.cwd(),
     files: input.files ?? realFiles,
     now: input.now ?? new Date(),
+    uid: input.uid ?? process.getuid?.() ?? 0,
+    copy: input.copy === true,
     uses: input.uses ?? ['etcd', 'stores', 'daemon'],
     followsSchedule: input.followsSchedule === true,
     problems: [],
@@ -101,63 +158,66 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
     entries: [],
     local: input.local,
   };
-  const { flags, env, cwd, problems } = loading;
-  const copy = input.copy === true;
-  const file = chooseFile(flags, env, cwd, loading.files, problems);
-  const named = file?.path === DEFAULT_FILE ? undefined : file?.path;
-  const content = file === undefined ? undefined : readYaml(file.text ?? '', file.path, problems);
-  const daemon = loadDaemon(loading, content, input.uid ?? process.getuid?.() ?? 0);
-  // Further errors would only result from the unreadable file.
-  if (file !== undefined && (file.text === undefined || content?.readable === false)) throw new ConfigError(problems, named);
-  const configured = content === undefined ? undefined : [...content.stores.keys()];
-  const choices = readStoreChoices(flags, env, cwd, configured, copy, problems);
-  const stores = loadStores(loading, content);
-  const from = choices.from.map((choice) => chosenStore(loading, choice, stores, content));
-  const to = copy ? choices.to.map((choice) => chosenStore(loading, choice, stores, content)) : from;
-  const cluster = clusterName(loading, daemon.watch);
-  const names = from.length + to.length > 0 ? unique([...from, ...to]) : Object.keys(stores);
-  const chosen = !copy && from.length > 0 ? { value: from, origin: choices.from[0]!.origin } : undefined;
-  const clusters = loadClusters(loading, content, cluster?.name, chosen, names, stores);
-  const watched = daemon.watch ? loadWatched(loading, content, Object.keys(stores)) : undefined;
-  warnAboutTypos(loading, content === undefined);
-  warnAboutChangesDirectory(loading, clusters, daemon.stateDir);
-  if (content === undefined) checkWithoutFile(loading, stores);
-  else checkWithFile(loading, content, file!, { clusters, stores, watched }, cluster);
-  const plain = loading.entries.filter(isPlain);
-  if (file !== undefined && plain.length > 0) checkFileAccess(loading, file.path, plain);
-  // Two checks can report the same mistake.
-  if (problems.length > 0) throw new ConfigError([...new Map(problems.map((one) => [JSON.stringify(one), one])).values()], named);
-  const config = {
-    file: file?.path,
-    clusters,
-    watched,
-    stores,
-    ...daemon,
-    ...(flags['includeDeleted'] === true && { includeDeleted: true as const }),
-  };
-  return {
-    ...(cluster?.prefix === undefined ? { config } : { config: belowPrefix(config, cluster.prefix), wholeConfig: config }),
-    entries: loading.entries,
-    origins: Object.fromEntries(loading.entries.map((entry) => [entry.path, entry.origin])),
-    warnings: unique([...loading.warnings, ...loading.entries.flatMap(({ ambiguity }) => ambiguity ?? [])]),
-    hasConnection:
-      content !== undefined ||
-      etcdctlForcesTls(env, flags) ||
-      loading.entries.some(({ option, origin, value }) => origin.kind !== 'default' && isConnection(option, value)),
-    ...(input.local === undefined ? {} : { local: input.local }),
-    selected: { cluster: cluster?.name, from, to },
-  };
+}
+
+function readConfigFile({ flags, env, cwd, files, problems }: LoadContext): ConfigFile | undefined {
+  const file = chooseFile(flags, env, cwd, files, problems);
+  if (file === undefined) return undefined;
+  return { ...file, content: readYaml(file.text ?? '', file.path, problems) };
+}
+
+function isReadable({ text, content }: ConfigFile): boolean {
+  return text !== undefined && content.readable;
+}
+
+/** Checks what no single option shows. */
+function crossCheck(loading: LoadContext, file: ConfigFile | undefined, config: Config, cluster: ClusterSelection | undefined): void {
+  warnAboutTypos(loading, file === undefined);
+  warnAboutChangesDirectory(loading, config.clusters, config.stateDir);
+  if (file === undefined) {
+    checkWithoutFile(loading, config.stores);
+    return;
+  }
+  checkWithFile(loading, file.content, file, config, cluster);
+  const plainSecrets = loading.entries.filter(isPlain);
+  if (plainSecrets.length > 0) checkFileAccess(loading, file.path, plainSecrets);
+}
+
+function configErrorOf(problems: readonly ConfigProblem[], file: ConfigFile | undefined): ConfigError {
+  const customPath = file?.path === DEFAULT_FILE ? undefined : file?.path;
+  return new ConfigError(problems, customPath);
+}
+
+/** Two checks can report the same mistake. */
+function withoutDuplicates(problems: readonly ConfigProblem[]): ConfigProblem[] {
+  const byContent = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
+  return [...byContent.values()];
+}
+
+function scopeToPrefix(config: Config, prefix: string | undefined): Pick<LoadedConfig, 'config' | 'wholeConfig'> {
+  if (prefix === undefined) return { config };
+  return { config: belowPrefix(config, prefix), wholeConfig: config };
+}
+
+function warningsOf({ warnings, entries }: LoadContext): string[] {
+  const ambiguities = entries.flatMap(({ ambiguity }) => ambiguity ?? []);
+  return unique([...warnings, ...ambiguities]);
+}
+
+function hasConnectionOptions({ env, flags, entries }: LoadContext): boolean {
+  if (etcdctlForcesTls(env, flags)) return true;
+  return entries.some(({ option, origin, value }) => origin.kind !== 'default' && isConnection(option, value));
 }
 
 function isConnection({ path }: Option, value: unknown): boolean {
   return path === 'endpoints' || path === 'user' || path.startsWith('tls.') || (path === 'member' && String(value).includes(':'));
 }
 
-function loadDaemon(loading: LoadContext, content: FileContent | undefined, uid: number): ReturnType<typeof buildDaemon> {
-  const { env, flags } = loading;
+function loadDaemon(loading: LoadContext, content: FileContent | undefined): ReturnType<typeof buildDaemon> {
+  const { env, flags, uid } = loading;
   const given = mergeGiven(OPTIONS.daemon, { ...(content === undefined ? {} : { file: content.daemon.given }), env, flags });
   // systemd sets this environment variable for StateDirectory=.
-  const state = (env['STATE_DIRECTORY'] ?? '').split(':')[0]!;
+  const [state = ''] = (env['STATE_DIRECTORY'] ?? '').split(':');
   if (state !== '' && !given.has('stateDir'))
     given.set('stateDir', { value: state, origin: { kind: 'environment', name: 'STATE_DIRECTORY' } });
   const section = openSection(loading, 'daemon', undefined, given, { use: 'daemon', fileless: content === undefined, stores: [] });
@@ -181,6 +241,21 @@ function defaultStateDir({ XDG_STATE_HOME: state = '', HOME: home = '' }: Enviro
   return uid === 0 || directory === undefined ? '/var/lib/etcd-warden' : join(directory, 'etcd-warden');
 }
 
+function selectStores(loading: LoadContext, content: FileContent | undefined): StoreSelection {
+  const { flags, env, cwd, copy, problems } = loading;
+  const configured = content === undefined ? undefined : [...content.stores.keys()];
+  const choices = readStoreChoices(flags, env, cwd, configured, copy, problems);
+  const stores = loadStores(loading, content);
+  const from = choices.from.map((choice) => findOrAddStore(loading, choice, stores, content));
+  if (copy) {
+    const to = choices.to.map((choice) => findOrAddStore(loading, choice, stores, content));
+    return { stores, from, to, override: undefined };
+  }
+  const [first] = choices.from;
+  const override = first === undefined ? undefined : { value: from, origin: first.origin };
+  return { stores, from, to: from, override };
+}
+
 function loadStores(loading: LoadContext, content: FileContent | undefined): Record<string, StoreConfig> {
   const stores: Record<string, StoreConfig> = {};
   for (const [name, { scope, given }] of content?.stores ?? []) {
@@ -197,7 +272,7 @@ function loadStore(loading: LoadContext, name: string, scope: StoreConfig['type'
 }
 
 /** Returns the name of a selected store. A store that is not configured is added to `stores`. */
-function chosenStore(
+function findOrAddStore(
   loading: LoadContext,
   { address, origin }: StoreChoice,
   stores: Record<string, StoreConfig>,
@@ -217,39 +292,44 @@ function chosenStore(
 function loadClusters(
   loading: LoadContext,
   content: FileContent | undefined,
-  named: string | undefined,
-  chosen: { value: readonly string[]; origin: Origin } | undefined,
-  stores: readonly string[],
-  all: Config['stores'],
+  selectedName: string | undefined,
+  selection: StoreSelection,
 ): Record<string, ClusterConfig> {
   const clusters: Record<string, ClusterConfig> = {};
   const fileless = content === undefined;
-  // The destination of `copy` is not a backup store.
-  const defaultStores = chosen?.value ?? (fileless ? stores : [...content.stores.keys()]);
-  for (const [name, section] of content?.clusters ?? [[named ?? 'default', filelessCluster(loading)]]) {
+  const sections = content?.clusters ?? new Map([[selectedName ?? 'default', filelessCluster(loading)]]);
+  const defaultStores = defaultStoresOf(selection, content);
+  for (const [name, section] of sections) {
     const given = new Map(section.given);
-    if (chosen !== undefined) given.set('backup.stores', chosen);
-    const selected = !fileless && (name === named || content.clusters.size === 1);
-    if (selected)
-      for (const [path, value] of mergeGiven(loading.overridableOptions, { env: {}, flags: loading.flags })) given.set(path, value);
+    if (selection.override !== undefined) given.set('backup.stores', selection.override);
+    const isSelected = name === selectedName || sections.size === 1;
+    if (!fileless && isSelected) {
+      const overrides = mergeGiven(loading.overridableOptions, { env: {}, flags: loading.flags });
+      for (const [path, value] of overrides) given.set(path, value);
+    }
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
-    const skipped = chosen === undefined || fileless ? [] : storesInFile(section, content).filter((store) => !chosen.value.includes(store));
-    clusters[name] = buildCluster(name, opened, all, skipped);
+    clusters[name] = buildCluster(name, opened, selection.stores, skippedStoresOf(section, selection, content));
     loading.entries.push(...opened.entries.values());
   }
   return clusters;
 }
 
-/** Returns the stores of a cluster as they are without `--from` and `--to`. */
-function storesInFile({ given }: FileSection, { stores }: FileContent): string[] {
+/** Returns the stores of a cluster that lists none. */
+function defaultStoresOf({ override, from, to }: StoreSelection, content: FileContent | undefined): readonly string[] {
+  if (override !== undefined) return override.value;
+  // Use only the stores of the file: the destination of `copy` is not a backup store.
+  if (content !== undefined) return [...content.stores.keys()];
+  return unique([...from, ...to]);
+}
+
+/** Returns the stores that the file gives a cluster, and that `--from` or `--to` leaves out. */
+function skippedStoresOf({ given }: FileSection, { override }: StoreSelection, content: FileContent | undefined): string[] {
+  if (override === undefined || content === undefined) return [];
+  const unselected = [...content.stores.keys()].filter((name) => !override.value.includes(name));
   const listed = given.get('backup.stores')?.value;
-  return [...stores.keys()].filter(
-    (name) =>
-      listed === undefined ||
-      String(listed)
-        .split(/[\s,]+/)
-        .includes(name),
-  );
+  if (listed === undefined) return unselected;
+  const names = String(listed).split(/[\s,]+/);
+  return unselected.filter((name) => names.includes(name));
 }
 
 function filelessCluster(loading: LoadContext): FileSection {
@@ -265,7 +345,7 @@ function filelessCluster(loading: LoadContext): FileSection {
   return { scope: 'cluster', given, origin: { kind: 'default' } };
 }
 
-function clusterName(loading: LoadContext, watch: boolean): { name: string; prefix?: string; origin: Origin } | undefined {
+function selectCluster(loading: LoadContext, watch: boolean): ClusterSelection | undefined {
   const variable = envNameOfFlag('cluster');
   const flag = loading.flags['cluster'];
   const name = typeof flag === 'string' ? flag : (loading.env[variable] ?? '');

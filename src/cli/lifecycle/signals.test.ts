@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { stopOnSignals } from './run.ts';
+import { stopOnSignals } from './signals.ts';
 
 function watchSignals() {
   const announced: string[] = [];

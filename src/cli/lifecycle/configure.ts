@@ -1,0 +1,68 @@
+/** Loads the configuration of a command, and falls back to the etcd of this host. */
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
+import { realFiles } from '../../config/load/file-access.ts';
+import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
+import { asError } from '../../errors.ts';
+import type { LocalEtcd } from '../local-etcd.ts';
+import { printNote } from '../output/terminal.ts';
+import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
+
+export interface CommandConfig {
+  readonly loaded: LoadedConfig;
+  readonly local: LocalEtcd;
+  /** The flags, with `--config` for a file that is not the default. */
+  readonly options: Options;
+  readonly loadWithStores: () => LoadedConfig | undefined;
+}
+
+/** @throws ConfigError */
+export async function loadCommandConfig(request: CommandRequest): Promise<CommandConfig> {
+  const input = loadInputOf(request);
+  const configured = loadConfig(input);
+  const local = await detectEtcd(request, configured);
+  const loaded = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
+  return {
+    loaded,
+    local,
+    options: withConfigFlag(request.options, loaded.config.file),
+    loadWithStores: () => loadWithStores(request, loaded),
+  };
+}
+
+function loadInputOf({ definition, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
+  const needs = {
+    copy: definition.name === 'copy',
+    followsSchedule: isDaemon && options['once'] !== true,
+    maintenanceFlags: definition.maintenanceFlags === true,
+    ...(definition.uses !== undefined && { uses: definition.uses }),
+  };
+  if (!skipsConfig) return { ...needs, flags: withoutOwnFlags(definition, options), env };
+  const withoutDefaultFile = { ...realFiles, stat: () => undefined };
+  return { ...needs, flags: {}, env: {}, files: withoutDefaultFile };
+}
+
+/** Searches this host for an etcd, if the command needs one and none is configured. */
+async function detectEtcd(request: CommandRequest, loaded: LoadedConfig): Promise<LocalEtcd> {
+  const { definition, args, options } = request;
+  const connects = definition.connects?.(args, options) ?? definition.uses?.includes('etcd') === true;
+  const lacksConnection = connects && !request.skipsConfig && !loaded.hasConnection;
+  const mayDetect = request.detectsEtcd === true && loaded.config.detectEtcd;
+  if (!lacksConnection || !mayDetect) return {};
+  const { findLocalEtcd } = await import('../local-etcd.ts');
+  return findLocalEtcd(loaded);
+}
+
+/** Makes suggested commands name the file. Another shell may lack the environment variable that selected it. */
+function withConfigFlag(options: Options, file: string | undefined): Options {
+  if (file === undefined || file === DEFAULT_FILE) return options;
+  return { config: file, ...options };
+}
+
+function loadWithStores({ definition, options, env, output }: CommandRequest, { local }: LoadedConfig): LoadedConfig | undefined {
+  try {
+    return loadConfig({ flags: withoutOwnFlags(definition, options), env, uses: ['etcd', 'stores'], local });
+  } catch (error) {
+    printNote(output, `cannot look for a recovery in the stores: ${asError(error).message}`, 'warning');
+    return undefined;
+  }
+}

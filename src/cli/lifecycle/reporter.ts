@@ -1,0 +1,143 @@
+/** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
+import type { LoadedConfig } from '../../config/load/load.ts';
+import type { FlagsFor } from '../../doctor/advice/commands.ts';
+import { asError } from '../../errors.ts';
+import { type Logger, silentLogger } from '../../telemetry/logger.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { describeFailure, printFailure } from '../output/failure.ts';
+import { jsonText } from '../output/json.ts';
+import { type ProgressLine, progressLine } from '../output/progress.ts';
+import { terminalPrompt } from '../output/prompt.ts';
+import { type Output, printNote } from '../output/terminal.ts';
+import { render } from '../output/text.ts';
+import type { CommandConfig } from './configure.ts';
+import type { CommandRequest } from './request.ts';
+
+/** Gives the commands that the output suggests the flags of this command, so that they reach the same cluster and stores. */
+interface Suggestions {
+  readonly flagsFor: FlagsFor;
+  readonly addFlags: (text: string) => string;
+}
+
+export class Reporter {
+  readonly logger: Logger;
+  readonly suggestions: Suggestions;
+  readonly progress: ProgressLine;
+  readonly #request: CommandRequest;
+  readonly #config: CommandConfig;
+
+  static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
+    const logger = await loadLogger(request, config.loaded);
+    const suggestions = await loadSuggestions(request, config.loaded);
+    return new Reporter(request, config, logger, suggestions);
+  }
+
+  private constructor(request: CommandRequest, config: CommandConfig, logger: Logger, suggestions: Suggestions) {
+    this.#request = request;
+    this.#config = config;
+    this.logger = logger;
+    this.suggestions = suggestions;
+    // A log already reports the progress, and its lines would break the live line.
+    const quiet = request.options['quiet'] === true || logger !== silentLogger;
+    this.progress = progressLine(request.output, { quiet });
+  }
+
+  reportConfigNotes(): void {
+    const { output, isDaemon } = this.#request;
+    const { loaded, local } = this.#config;
+    for (const warning of loaded.warnings) {
+      if (isDaemon) this.logger.warn({}, warning);
+      else printNote(output, warning, 'warning');
+    }
+    if (local.found === undefined) return;
+    if (isDaemon) this.logger.info({}, local.found.note);
+    else printNote(output, local.found.note);
+  }
+
+  /** Shows immediately what the command waits for. Unresponsive members and stores can take many seconds. */
+  reportWaiting(): void {
+    const { definition, skipsConfig } = this.#request;
+    if (skipsConfig) return;
+    const targets: string[] = [];
+    if (definition.uses?.includes('etcd')) targets.push('the members');
+    if (definition.uses?.includes('stores')) targets.push('the stores');
+    if (targets.length > 0) this.progress.update({ step: 'ask', message: `querying ${targets.join(' and ')}` });
+  }
+
+  reportSignal(name: string): void {
+    if (this.#request.isDaemon) return;
+    const repeat = name === 'SIGINT' ? 'press Ctrl-C' : 'send it';
+    this.progress.note(`${name}: stopping; ${repeat} again to exit immediately`);
+  }
+
+  /** @returns the exit code */
+  reportResult({ exitCode = 0, json: document, text }: CommandResult): number {
+    const { output, json } = this.#request;
+    this.progress.end();
+    if (json && document !== undefined) output.out(jsonText(document));
+    if (!json && text !== undefined) output.out(render(text, output.width, this.suggestions.addFlags, output.paint).trimEnd());
+    if (exitCode !== 0) this.#explainUnusedLocalEtcd();
+    return exitCode;
+  }
+
+  /** @returns the exit code */
+  reportFailure(error: unknown): number {
+    const { output, options, json, isDaemon } = this.#request;
+    this.progress.end();
+    const failure = describeFailure(error);
+    if (isDaemon && !json) {
+      const message = options['once'] === true ? 'the run cannot continue' : 'the daemon cannot continue';
+      this.logger.error({ error: asError(error) }, message);
+    } else {
+      printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
+    }
+    if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
+    return failure.exitCode;
+  }
+
+  /** Returns an output that keeps the command's own text apart from the progress line. */
+  commandOutput(): Output {
+    const { output } = this.#request;
+    return {
+      ...output,
+      write: (piece) => {
+        this.progress.pause();
+        return output.write(piece);
+      },
+      err: (text) => this.progress.note(this.suggestions.addFlags(text)),
+    };
+  }
+
+  /** Returns a prompt that hides the progress line while it waits. */
+  commandPrompt(signal: AbortSignal): Invocation['prompt'] {
+    const prompt = this.#request.prompt ?? terminalPrompt(signal);
+    if (prompt === undefined) return undefined;
+    return (question) => {
+      const resume = this.progress.pause();
+      return prompt(question).finally(resume);
+    };
+  }
+
+  #explainUnusedLocalEtcd(): void {
+    const { obstacle } = this.#config.local;
+    if (obstacle === undefined || this.#request.isDaemon) return;
+    for (const line of obstacle.split('\n')) printNote(this.#request.output, line);
+  }
+}
+
+/** Commands other than `run` log only if `--log-level` is given, because their output is sufficient. */
+async function loadLogger({ isDaemon }: CommandRequest, { config, origins }: LoadedConfig): Promise<Logger> {
+  const origin = origins['log.level']?.kind;
+  const isRequested = origin === 'flag' || origin === 'environment';
+  if (!isDaemon && !isRequested) return silentLogger;
+  const { createLogger } = await import('../../telemetry/pino.ts');
+  return createLogger({ level: config.log.level, format: config.log.format, purpose: isDaemon ? 'daemon' : 'command' });
+}
+
+async function loadSuggestions({ definition, options }: CommandRequest, { config, selected }: LoadedConfig): Promise<Suggestions> {
+  const { flagsOf, withFlags } = await import('../suggested-commands.ts');
+  // Keep only `--config` for `init`: its other flags end up in the configuration file.
+  const carried = definition.loadsOwnConfig === true ? { config: options['config'] } : options;
+  const flagsFor = flagsOf({ options: carried, config, cluster: selected.cluster, directory: process.cwd() });
+  return { flagsFor, addFlags: (text) => withFlags(text, flagsFor) };
+}

@@ -1,0 +1,95 @@
+/** Runs one command: loads its configuration, calls it, and reports its outcome. */
+import type { LoadedConfig } from '../../config/load/load.ts';
+import { asError, usageError, WardenError } from '../../errors.ts';
+import type { Invocation } from '../command.ts';
+import { COMMANDS } from '../commands.ts';
+import type { Flags } from '../options.ts';
+import { describeFailure } from '../output/failure.ts';
+import { keepRunningOnClosedPipe } from '../output/terminal.ts';
+import type { NamedCommand } from '../program.ts';
+import type { CommandConfig } from './configure.ts';
+import { Reporter } from './reporter.ts';
+import type { CommandRequest } from './request.ts';
+import { stopOnSignals } from './signals.ts';
+
+/** @returns the exit code */
+export async function runCommand(request: CommandRequest): Promise<number> {
+  const { definition } = request;
+  // This import is lazy, so that `--help` and `--version` do not wait for it.
+  const { loadCommandConfig } = await import('./configure.ts');
+  let config: CommandConfig;
+  try {
+    config = await loadCommandConfig(request);
+  } catch (error) {
+    if (expectsJsonLog(request)) return logInvalidConfig(error);
+    throw error;
+  }
+  if (definition.watchedPrefixes !== true) refusePrefix(definition, config.loaded);
+
+  const reporter = await Reporter.open(request, config);
+  reporter.reportConfigNotes();
+  if (definition.changes === true) keepRunningOnClosedPipe();
+
+  const stop = stopOnSignals((name) => reporter.reportSignal(name));
+  try {
+    reporter.reportWaiting();
+    const result = await definition.run(invocationOf(request, config, reporter, stop.signal));
+    return reporter.reportResult(result);
+  } catch (error) {
+    return reporter.reportFailure(causeOf(error, stop.signal));
+  } finally {
+    stop.remove();
+  }
+}
+
+/** Reads only the flag and the environment: the log format of a file that failed to load is unknown. */
+function expectsJsonLog({ isDaemon, json, options, env }: CommandRequest): boolean {
+  const format = options['logFormat'] ?? env['ETCD_WARDEN_LOG_FORMAT'];
+  return isDaemon && !json && format === 'json';
+}
+
+/** @returns the exit code */
+async function logInvalidConfig(error: unknown): Promise<number> {
+  const { createLogger } = await import('../../telemetry/pino.ts');
+  const logger = createLogger({ level: 'error', format: 'json' });
+  const { problems } = error as { problems?: unknown };
+  logger.error({ error: asError(error), problems }, 'invalid configuration');
+  return describeFailure(error).exitCode;
+}
+
+/** Refuses `--cluster PREFIX/NAME`. Suggested commands would name the cluster without its prefix, and so might hit another one. */
+function refusePrefix({ name }: NamedCommand, { config: { storePrefix }, selected: { cluster } }: LoadedConfig): void {
+  if (storePrefix === undefined) return;
+  throw usageError(
+    `${name} does not accept a prefix in --cluster`,
+    `append the prefix to the address of the store: --from STORE/${storePrefix} --cluster ${cluster}`,
+  );
+}
+
+function invocationOf(request: CommandRequest, config: CommandConfig, reporter: Reporter, signal: AbortSignal): Invocation<Flags> {
+  return {
+    arguments: request.args,
+    options: config.options,
+    loaded: config.loaded,
+    loadWithStores: config.loadWithStores,
+    output: reporter.commandOutput(),
+    json: request.json,
+    commands: COMMANDS,
+    inPod: (request.env['KUBERNETES_SERVICE_HOST'] ?? '') !== '',
+    prompt: reporter.commandPrompt(signal),
+    context: {
+      config: config.loaded.config,
+      logger: reporter.logger,
+      signal,
+      progress: (event) => reporter.progress.update(event),
+      now: () => new Date(),
+      ...(!request.isDaemon && { flagsFor: reporter.suggestions.flagsFor }),
+    },
+  };
+}
+
+/** After a signal, the signal is the cause. But if the command reports the interruption itself, its message is more specific. */
+function causeOf(error: unknown, signal: AbortSignal): unknown {
+  const reportsInterruption = error instanceof WardenError && error.code === 'interrupted';
+  return signal.aborted && !reportsInterruption ? signal.reason : error;
+}
