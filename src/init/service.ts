@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { selectFiles } from '../backup/files/selection.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
@@ -11,11 +12,12 @@ import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
 import { isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
 import type { StoreAccess } from './store-access.ts';
-import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, isTemporary } from './units.ts';
+import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, isTemporary, type ServiceNeeds, type UsedPath } from './units.ts';
 
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
-const UNITS = ['etcd-warden.service', ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
+const DAEMON_UNIT = 'etcd-warden.service';
+const UNITS = [DAEMON_UNIT, ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
 const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
 const FIRST_WITH_CREDENTIALS = 247;
 const FIRST_WITH_CREDSTORE = 251;
@@ -31,93 +33,167 @@ export interface ServicePlan {
   readonly warnings: readonly string[];
 }
 
+interface Systemd {
+  readonly isInstalled: boolean;
+  readonly version: number | undefined;
+  /** An unknown version is taken for a recent one. */
+  readonly supportsCredentials: boolean;
+  readonly isServiceRunning: boolean;
+}
+
 /** @throws WardenError `refused` if the service could not use a directory */
 export async function planService(draft: Draft, loaded: LoadedConfig, access: StoreAccess, signal: AbortSignal): Promise<ServicePlan> {
-  const { config, entries } = loaded;
-  const { backup, drill, changes, endpoints } = config.clusters[draft.cluster]!;
-  const stores = Object.values(config.stores).flatMap((store) => (store.type === 'local' ? [store.path] : []));
-  const chosen = {
+  const { config } = loaded;
+  const cluster = config.clusters[draft.cluster]!;
+  const systemd = await probeSystemd(signal);
+
+  const directories = writableDirectoriesOf(draft, config, cluster);
+  const createsUser = directories.length > 0 && (await readServiceUser()) === undefined;
+  if (createsUser && systemd.isServiceRunning) throw dynamicUserError(directories);
+  for (const path of directories) await requireUsableDirectory(path);
+
+  const credentials = credentialsOf(draft, loaded);
+  const readsSecretsDirectly = credentials.size > 0 && !systemd.supportsCredentials;
+  const readsAllFiles = cluster.backup.files.length > 0 || readsSecretsDirectly;
+  const inputs = [draft.path, ...access.reads, ...(await listClusterInputs(cluster, signal))];
+  const needs: ServiceNeeds = {
+    config: draft.path,
+    credentials: systemd.supportsCredentials ? credentials : new Map(),
+    systemd: systemd.version,
+    environmentFile: Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined,
+    paths: await readUsedPaths(directories, inputs, readsAllFiles),
+    readsAllFiles,
+  };
+
+  const missingUnits = await readMissingUnits();
+  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...generatedUnitsOf(draft, systemd, needs)];
+  const warnings = [
+    ...storeWarningsOf(config),
+    ...credentialWarningsOf(systemd, readsSecretsDirectly),
+    ...missingUnits.warnings,
+    ...(await findStartWarnings(systemd)),
+  ];
+  return { files, directories, createsUser, start: startCommandOf(systemd), warnings };
+}
+
+async function probeSystemd(signal: AbortSignal): Promise<Systemd> {
+  const [banner, state] = await Promise.all([systemctl(['--version'], signal), systemctl(['is-active', DAEMON_UNIT], signal)]);
+  const version = Number(/\d+/.exec(banner ?? '')?.[0]) || undefined;
+  return {
+    isInstalled: banner !== undefined,
+    version,
+    supportsCredentials: version === undefined || version >= FIRST_WITH_CREDENTIALS,
+    isServiceRunning: state !== undefined,
+  };
+}
+
+function storeDirectoriesOf({ stores }: Config): string[] {
+  return Object.values(stores).flatMap((store) => (store.type === 'local' ? [store.path] : []));
+}
+
+/** Returns the directories that the service writes to, outside the state directory that systemd provides. */
+function writableDirectoriesOf(draft: Draft, config: Config, { drill, changes }: ClusterConfig): string[] {
+  const directories = new Set(storeDirectoriesOf(config));
+  const byOption = {
     stateDir: config.stateDir,
     [draft.option('drill.folder')]: drill.folder,
     [draft.option('changes.folder')]: changes.folder,
   };
-  const others = Object.entries(chosen).flatMap(([option, path]) => (draft.has(option) && path !== undefined ? [path] : []));
-  const directories = [...new Set([...stores, ...others])].filter((path) => !isStateDirectory(path));
-  const [version, state] = await Promise.all([systemctl(['--version'], signal), systemctl(['is-active', UNITS[0]!], signal)]);
-  const isRunning = state !== undefined;
-  const createsUser = directories.length > 0 && (await readServiceUser()) === undefined;
-  if (createsUser && isRunning)
-    throw new WardenError(
-      'refused',
-      `${directories[0]} needs a static user, but the service is running with a dynamic one of the same name`,
-      {
-        hint: 'run `systemctl stop etcd-warden`, then init again',
-      },
-    );
-  for (const path of directories) await requireUsableDirectory(path);
+  for (const [option, path] of Object.entries(byOption)) {
+    if (draft.has(option) && path !== undefined) directories.add(path);
+  }
+  return [...directories].filter((path) => !isStateDirectory(path));
+}
 
-  const warnings = stores
-    .filter(isTemporary)
-    .map((path) => `the system deletes old files in ${path}: choose another store for real backups`);
-  const systemd = Number(/\d+/.exec(version ?? '')?.[0]) || undefined;
-  const hasCredentials = (systemd ?? Infinity) >= FIRST_WITH_CREDENTIALS;
-  if ((systemd ?? Infinity) < FIRST_WITH_CREDSTORE)
-    warnings.push(`systemd ${systemd} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/install.md)`);
-  const found = entries.flatMap(({ origin }) => (origin.kind === 'credential' ? [origin.name] : []));
-  const credentials = new Map([
-    ...draft.files,
-    ...[...draft.secrets.keys(), ...found].map((name) => [name, credentialStorePath(name)] as const),
-  ]);
-  if (!hasCredentials && credentials.size > 0)
-    warnings.push(`systemd before ${FIRST_WITH_CREDENTIALS} has no credentials, so the service gets permission to read every file`);
-  const readsAllFiles = backup.files.length > 0 || (!hasCredentials && credentials.size > 0);
-  const hostFiles = backup.files.length === 0 ? [] : (await selectFiles(backup.files, endpoints, signal)).paths;
-  const reads = [draft.path, ...access.reads, ...hostFiles, ...(drill.etcd === undefined ? [] : [drill.etcd])];
-  const paths = await Promise.all([
-    ...directories.map((path) => readUsedPath(path, true)),
-    ...reads.map((path) => readUsedPath(path, false)),
-  ]);
-  const environmentFile = Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined;
-  const needs = {
-    config: draft.path,
-    credentials: hasCredentials ? credentials : new Map<string, string>(),
-    systemd,
-    environmentFile,
-    paths: readsAllFiles ? paths.map((each) => ({ ...each, closedParent: undefined })) : paths,
-    readsAllFiles,
-  };
-  const watch = hasCredentials && draft.files.size > 0 ? certificateUnitsOf([...draft.files.values()]) : undefined;
-  const files: NewFile[] = [
-    ...[...draft.secrets].map(([name, content]) => ({ path: credentialStorePath(name), content, secret: true }) as const),
-    // Commands of root follow these links, also while the service is stopped.
-    ...[...draft.files].map(([name, target]) => ({ path: credentialStorePath(name), target })),
-    ...(environmentFile === undefined
-      ? []
-      : [{ path: environmentFile, content: environmentFileOf(access.environment), secret: true } as const]),
-    ...(await readMissingUnits(warnings)),
-    ...Object.entries(watch ?? {}).map(([type, content]) => ({ path: join(UNIT_DIRECTORY, `${CERTIFICATES_UNIT}.${type}`), content })),
-    { path: join(UNIT_DIRECTORY, `${UNITS[0]}.d/init.conf`), content: dropInOf(needs, watch && `${CERTIFICATES_UNIT}.path`) },
-    ...TIMERS.map((name) => ({ path: join(UNIT_DIRECTORY, `${name}.service.d/init.conf`), content: dropInOf(needs) })),
-  ];
-  if (version === undefined)
-    warnings.push('this host has no systemctl: without systemd, run `etcd-warden run` as root under your supervisor');
-  else if (!(await existsIn(BINARY_PATH, 'etcd-warden')))
-    warnings.push('systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= in a drop-in (docs/install.md)');
-  const enable = isRunning ? 'systemctl enable etcd-warden && systemctl restart etcd-warden' : 'systemctl enable --now etcd-warden';
-  return { files, directories, createsUser, start: `systemctl daemon-reload && ${enable}`, warnings };
+function dynamicUserError([directory]: readonly string[]): WardenError {
+  const message = `${directory} needs a static user, but the service is running with a dynamic one of the same name`;
+  return new WardenError('refused', message, { hint: 'run `systemctl stop etcd-warden`, then init again' });
+}
+
+/** Returns the source files of the new and the existing credentials, by name. */
+function credentialsOf(draft: Draft, { entries }: LoadedConfig): Map<string, string> {
+  const credentials = new Map(draft.files);
+  for (const name of draft.secrets.keys()) credentials.set(name, credentialStorePath(name));
+  for (const { origin } of entries) {
+    if (origin.kind === 'credential') credentials.set(origin.name, credentialStorePath(origin.name));
+  }
+  return credentials;
+}
+
+/** Lists the host files to back up, and the etcd binary for drills. */
+async function listClusterInputs({ backup, drill, endpoints }: ClusterConfig, signal: AbortSignal): Promise<string[]> {
+  const binaries = drill.etcd === undefined ? [] : [drill.etcd];
+  if (backup.files.length === 0) return binaries;
+  const hostFiles = await selectFiles(backup.files, endpoints, signal);
+  return [...hostFiles.paths, ...binaries];
+}
+
+async function readUsedPaths(writable: readonly string[], readOnly: readonly string[], readsAllFiles: boolean): Promise<UsedPath[]> {
+  const paths = await Promise.all([...writable.map((path) => readUsedPath(path, true)), ...readOnly.map((path) => readUsedPath(path, false))]);
+  // No directory is closed to a service that may read every file.
+  return readsAllFiles ? paths.map((path) => ({ ...path, closedParent: undefined })) : paths;
+}
+
+function secretFilesOf(draft: Draft, { environment }: StoreAccess, { environmentFile }: ServiceNeeds): NewFile[] {
+  const files: NewFile[] = [];
+  for (const [name, content] of draft.secrets) files.push({ path: credentialStorePath(name), content, secret: true });
+  // Link to existing files. Commands of root follow these links, also while the service is stopped.
+  for (const [name, target] of draft.files) files.push({ path: credentialStorePath(name), target });
+  if (environmentFile !== undefined) files.push({ path: environmentFile, content: environmentFileOf(environment), secret: true });
+  return files;
+}
+
+/** Returns the units that watch the certificates, and a drop-in for each service. */
+function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds): NewFile[] {
+  const contents = new Map<string, string>();
+  const watchesCertificates = systemd.supportsCredentials && draft.files.size > 0;
+  if (watchesCertificates) {
+    const units = certificateUnitsOf([...draft.files.values()]);
+    for (const [type, content] of Object.entries(units)) contents.set(`${CERTIFICATES_UNIT}.${type}`, content);
+  }
+  const wants = watchesCertificates ? `${CERTIFICATES_UNIT}.path` : undefined;
+  contents.set(`${DAEMON_UNIT}.d/init.conf`, dropInOf(needs, wants));
+  for (const timer of TIMERS) contents.set(`${timer}.service.d/init.conf`, dropInOf(needs));
+  return Array.from(contents, ([name, content]) => ({ path: join(UNIT_DIRECTORY, name), content }));
 }
 
 /** The Debian package and the tarball install the units. The npm package only contains them. */
-async function readMissingUnits(warnings: string[]): Promise<NewFile[]> {
+async function readMissingUnits(): Promise<Pick<ServicePlan, 'files' | 'warnings'>> {
   const files: NewFile[] = [];
+  const warnings: string[] = [];
   for (const name of UNITS) {
     if (await isUnitInstalled(name)) continue;
     const content = await readPackagedFile(join('systemd', name));
     if (content !== undefined) files.push({ path: join(UNIT_DIRECTORY, name), content });
-    else if (name === UNITS[0])
+    else if (name === DAEMON_UNIT)
       warnings.push(`${name} is not installed: unpack the tarball of this release into /usr/local (docs/install.md)`);
   }
-  return files;
+  return { files, warnings };
+}
+
+function storeWarningsOf(config: Config): string[] {
+  const temporary = storeDirectoriesOf(config).filter(isTemporary);
+  return temporary.map((path) => `the system deletes old files in ${path}: choose another store for real backups`);
+}
+
+function credentialWarningsOf({ version }: Systemd, readsSecretsDirectly: boolean): string[] {
+  const warnings: string[] = [];
+  if (version !== undefined && version < FIRST_WITH_CREDSTORE)
+    warnings.push(`systemd ${version} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/install.md)`);
+  if (readsSecretsDirectly)
+    warnings.push(`systemd before ${FIRST_WITH_CREDENTIALS} has no credentials, so the service gets permission to read every file`);
+  return warnings;
+}
+
+async function findStartWarnings({ isInstalled }: Systemd): Promise<string[]> {
+  if (!isInstalled) return ['this host has no systemctl: without systemd, run `etcd-warden run` as root under your supervisor'];
+  if (await existsIn(BINARY_PATH, 'etcd-warden')) return [];
+  return ['systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= in a drop-in (docs/install.md)'];
+}
+
+function startCommandOf({ isServiceRunning }: Systemd): string {
+  const enable = isServiceRunning ? 'systemctl enable etcd-warden && systemctl restart etcd-warden' : 'systemctl enable --now etcd-warden';
+  return `systemctl daemon-reload && ${enable}`;
 }
 
 /** Returns whether a configuration file is an unchanged copy of the example, as the Debian package installs it. */

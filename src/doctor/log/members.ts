@@ -4,6 +4,7 @@
  * last, as long as the logs are not interleaved.
  */
 import type { Elections } from './elections.ts';
+import type { LogEvent } from '../../etcd/log/events.ts';
 import type { LoggedEvent } from '../../etcd/log/reader.ts';
 import { History } from './history.ts';
 import type { Names } from './names.ts';
@@ -16,6 +17,7 @@ interface Stream {
   history: History;
   /** The members that have logged to this stream since the last process start. */
   readonly seen: Set<History>;
+  /** Whether the lines of several members are interleaved. */
   mixed: boolean;
   /** Whether the process has logged its name, but not yet its ID. */
   starting: boolean;
@@ -55,39 +57,55 @@ export class Members {
       if (event.id !== '' && stream.history.listed.size < MAX_MEMBERS) stream.history.listed.add(event.id);
       return;
     }
-    if (event.kind === 'settings' && event.initialCluster !== undefined) this.#names.learnCluster(event.initialCluster);
-    // Two members start at the same time.
-    const { id, name, exits } = stream.history;
-    if (
-      event.kind === 'settings' &&
-      event.name !== undefined &&
-      id === '' &&
-      name !== '' &&
-      name !== event.name &&
-      exits.last === undefined
-    )
-      stream.mixed = true;
+    if (event.kind === 'settings') {
+      if (event.initialCluster !== undefined) this.#names.learnCluster(event.initialCluster);
+      if (isConcurrentStart(stream.history, event.name)) stream.mixed = true;
+    }
+    const isAmbiguous = stream.mixed && (event.self === undefined || event.kind === 'fault');
+    if (isAmbiguous) this.#takeAmbiguous(event, timeMs);
+    else this.#assign(stream, event, timeMs);
+  }
+
+  /** Handles an event that any of several members could have logged. */
+  #takeAmbiguous(event: LogEvent, timeMs: number | undefined): void {
+    if (event.kind === 'handshake-failed') return;
     // An exit is reported even if the log does not show whose it is.
-    if (event.kind === 'fault' && stream.mixed) return (this.#unknown ??= this.#history()).take(event, timeMs);
-    if (event.self === undefined && stream.mixed) {
-      if (event.kind === 'handshake-failed') return;
-      if (event.kind === 'serving') this.#unknown?.take(event, timeMs);
-      if (event.kind === 'peer-back') for (const history of this.#all) history.take(event, timeMs);
-      this.unassigned += 1;
+    if (event.kind === 'fault') {
+      this.#unknown ??= this.#history();
+      this.#unknown.take(event, timeMs);
       return;
     }
-    // Every process reports its version first.
-    if (event.kind === 'settings' && event.version !== undefined) this.#start(stream);
-    // etcd 3.4 can fail before it logs its name.
-    if (event.kind === 'fault' && id === '' && name === '' && stream.previous !== undefined) this.#become(stream, stream.previous);
-    const { history } = stream;
+    if (event.kind === 'serving') this.#unknown?.take(event, timeMs);
+    if (event.kind === 'peer-back') {
+      for (const history of this.#all) history.take(event, timeMs);
+    }
+    this.unassigned += 1;
+  }
+
+  /** Gives an event to the member that is logging to the stream. */
+  #assign(stream: Stream, event: Exclude<LogEvent, { kind: 'member' }>, timeMs: number | undefined): void {
     if (event.kind === 'settings') {
-      history.learn(event);
+      // Every process reports its version first.
+      if (event.version !== undefined) this.#start(stream);
+      stream.history.learn(event);
       if (event.name !== undefined) this.#rename(stream, event.name);
-    } else if (event.kind === 'cluster') history.cluster = event.cluster;
-    else history.take(event, timeMs);
-    if (event.kind === 'serving' && history.name !== '')
-      for (const earlier of this.#all) if (earlier.name === history.name) earlier.exits.take(event, timeMs);
+      return;
+    }
+    if (event.kind === 'cluster') {
+      stream.history.cluster = event.cluster;
+      return;
+    }
+    // etcd 3.4 can fail before it logs its name. Such a fault belongs to the member of the previous process.
+    const failedEarly = event.kind === 'fault' && isAnonymous(stream.history);
+    if (failedEarly && stream.previous !== undefined) this.#become(stream, stream.previous);
+    stream.history.take(event, timeMs);
+
+    // A member that serves has got past the exits of all earlier members with its name.
+    const { name } = stream.history;
+    if (event.kind !== 'serving' || name === '') return;
+    for (const earlier of this.#all) {
+      if (earlier.name === name) earlier.exits.take(event, timeMs);
+    }
   }
 
   #stream(origin: string): Stream {
@@ -111,7 +129,7 @@ export class Members {
     stream.seen.clear();
     stream.starting = true;
     // A process that failed before it logged its name is taken for the same member.
-    if (history.id === '' && history.name === '') return;
+    if (isAnonymous(history)) return;
     stream.previous = history;
     stream.history = this.#history();
     stream.seen.add(stream.history);
@@ -127,11 +145,12 @@ export class Members {
   #identify(stream: Stream, id: string): void {
     const known = this.#byId.get(id);
     const { history } = stream;
-    if (known === undefined && history.id === '') {
+    if (history.id === '' && known !== undefined) {
+      this.#become(stream, known);
+    } else if (history.id === '') {
       history.id = id;
       this.#byId.set(id, history);
-    } else if (history.id === '') this.#become(stream, known!);
-    else {
+    } else {
       // The line is from a different member, with no process start before it.
       const other = known ?? this.#history();
       if (known === undefined && this.#byId.size < MAX_MEMBERS) this.#byId.set(id, other);
@@ -155,4 +174,14 @@ export class Members {
     stream.history = known;
     stream.seen.add(known);
   }
+}
+
+function isAnonymous({ id, name }: History): boolean {
+  return id === '' && name === '';
+}
+
+/** Whether a second member logs its name while the first one is still starting. */
+function isConcurrentStart({ id, name, exits }: History, loggedName: string | undefined): boolean {
+  const isStarting = name !== '' && id === '' && exits.last === undefined;
+  return isStarting && loggedName !== undefined && loggedName !== name;
 }

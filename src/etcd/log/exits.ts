@@ -65,37 +65,58 @@ export class Exits {
     this.#last = wasState ? undefined : { ...last, followedBy: 'success' };
   }
 
-  #fail(fault: Fault, timeMs: number | undefined): void {
+  #fail(logged: Fault, timeMs: number | undefined): void {
     const last = this.#last;
-    const { cause, stage } = fault;
-    const code = fault.code === 'crashed' && this.#isStarting ? 'start-failed' : fault.code;
-    const text = quotable(fault.text);
-    const isVerdict = (stage === 'exit' || stage === 'result') && fault.verdict === undefined;
-    const hasExited = stage !== 'error';
-    // k3s keeps testing an etcd that has already said why it failed.
-    if (cause === 'not-ready' && last !== undefined && last.followedBy !== 'success' && last.cause !== cause) return;
-    if (last === undefined || !this.#isSameExit(last, fault, timeMs)) {
-      this.#add({ code, cause, text: text || 'a panic', verdict: fault.verdict ?? '', hasExited, times: 1, timeMs, followedBy: 'nothing' });
-      [this.#stage, this.#isUnexplained] = [stage, isVerdict];
-      return;
+    const code = logged.code === 'crashed' && this.#isStarting ? 'start-failed' : logged.code;
+    const fault = { ...logged, code, text: quotable(logged.text) };
+    if (last !== undefined && isRedundantProbe(fault, last)) return;
+    if (last !== undefined && this.#isSameExit(last, fault, timeMs)) this.#amendExit(last, fault, timeMs);
+    else this.#recordExit(fault, timeMs);
+  }
+
+  #recordExit(fault: Fault, timeMs: number | undefined): void {
+    this.#add({
+      code: fault.code,
+      cause: fault.cause,
+      text: fault.text || 'a panic',
+      verdict: fault.verdict ?? '',
+      hasExited: fault.stage !== 'error',
+      times: 1,
+      timeMs,
+      followedBy: 'nothing',
+    });
+    this.#stage = fault.stage;
+    this.#isUnexplained = isOnlyVerdict(fault);
+  }
+
+  /** Adds what a further line says about the last exit. */
+  #amendExit(last: Exit, fault: Fault, timeMs: number | undefined): void {
+    const exit = { ...last };
+    if (this.#explainsBetter(fault, last)) {
+      exit.code = fault.code;
+      exit.cause = fault.cause;
+      exit.text = fault.text || last.text;
+      this.#isUnexplained = false;
+    } else if (isOnlyVerdict(fault) && !fault.text.startsWith('Failed with result')) {
+      exit.verdict = fault.text;
     }
-    const isKnown = (exit: Pick<Fault, 'code' | 'cause'>): boolean =>
-      exit.cause !== undefined || (exit.code !== 'crashed' && exit.code !== 'start-failed');
-    const isFromEtcd = stage === 'error' || stage === 'fatal';
-    const isBetter = isKnown(fault)
-      ? !isKnown(last) || isFromEtcd || (code === 'out-of-memory' && last.code !== code)
-      : !isVerdict && (this.#isUnexplained || (!isKnown(last) && isFromEtcd));
-    const verdict = fault.verdict ?? (isVerdict && !isBetter && !text.startsWith('Failed with result') ? text : last.verdict);
-    const reason = isBetter ? { code, cause, text: text || last.text } : {};
-    this.#last = {
-      ...last,
-      ...reason,
-      verdict,
-      hasExited: hasExited || last.hasExited,
-      timeMs: isFromEtcd ? (timeMs ?? last.timeMs) : (last.timeMs ?? timeMs),
-    };
-    this.#isUnexplained &&= !isBetter;
-    if (STAGES.indexOf(stage) > STAGES.indexOf(this.#stage)) this.#stage = stage;
+    if (fault.verdict !== undefined) exit.verdict = fault.verdict;
+    if (fault.stage !== 'error') exit.hasExited = true;
+    // Prefer the time of etcd's own last line.
+    exit.timeMs = isFromEtcd(fault) ? (timeMs ?? last.timeMs) : (last.timeMs ?? timeMs);
+    this.#last = exit;
+    if (isLaterStage(fault.stage, this.#stage)) this.#stage = fault.stage;
+  }
+
+  /** Whether a line gives a better reason than the exit has. */
+  #explainsBetter(fault: Fault, last: Exit): boolean {
+    if (hasKnownCause(fault)) {
+      const revealsOutOfMemory = fault.code === 'out-of-memory' && last.code !== 'out-of-memory';
+      return !hasKnownCause(last) || isFromEtcd(fault) || revealsOutOfMemory;
+    }
+    if (isOnlyVerdict(fault)) return false;
+    if (this.#isUnexplained) return true;
+    return isFromEtcd(fault) && !hasKnownCause(last);
   }
 
   #isSameExit(last: Exit, { stage, cause }: Fault, timeMs: number | undefined): boolean {
@@ -105,7 +126,7 @@ export class Exits {
     // The journal can put the last lines of a process after systemd's.
     if (this.#isUnexplained && isRecent && stage !== 'exit') return true;
     if (stage === 'kill') return isRecent;
-    return stage === 'trace' || stage === 'result' || STAGES.indexOf(stage) > STAGES.indexOf(this.#stage);
+    return stage === 'trace' || stage === 'result' || isLaterStage(stage, this.#stage);
   }
 
   #add(exit: Exit): void {
@@ -117,6 +138,28 @@ export class Exits {
     if (this.#earlier.size > MAX_EARLIER_EXITS) this.#earlier.delete(this.#earlier.keys().next().value!);
     this.#last = exit;
   }
+}
+
+/** k3s keeps testing an etcd that has already said why it failed. */
+function isRedundantProbe(fault: Fault, last: Exit): boolean {
+  return fault.cause === 'not-ready' && last.cause !== 'not-ready' && last.followedBy !== 'success';
+}
+
+/** Whether the text is only systemd's exit status or result. */
+function isOnlyVerdict({ stage, verdict }: Fault): boolean {
+  return (stage === 'exit' || stage === 'result') && verdict === undefined;
+}
+
+function isFromEtcd({ stage }: Fault): boolean {
+  return stage === 'error' || stage === 'fatal';
+}
+
+function hasKnownCause({ code, cause }: Pick<Fault, 'code' | 'cause'>): boolean {
+  return cause !== undefined || (code !== 'crashed' && code !== 'start-failed');
+}
+
+function isLaterStage(stage: Fault['stage'], than: Fault['stage']): boolean {
+  return STAGES.indexOf(stage) > STAGES.indexOf(than);
 }
 
 /** Exits are alike if they differ only in numbers, such as indexes and process IDs. */

@@ -5,7 +5,7 @@ import { hex } from '../../etcd/ids.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { isMissing } from './files.ts';
-import type { EtcdInstance } from './types.ts';
+import type { EtcdInstance, Launch } from './types.ts';
 
 export interface WantedCluster {
   /** The IDs of all its generations, in hexadecimal. Empty if they are unknown. */
@@ -52,7 +52,7 @@ export async function matchInstances(
   root = '/',
 ): Promise<Match[]> {
   if (instances.length === 0) return [];
-  const { members = [], endpoints } = wanted;
+  const { endpoints } = wanted;
   const behind = await findInstancesBehindEndpoints(instances, endpoints, root);
   // Loopback URLs are the same on every host, so they say nothing about a cluster that is reached on another host.
   const isLocal = endpoints.length === 0 || behind.size > 0 || (await isAnyOnThisHost(endpoints, signal));
@@ -67,15 +67,27 @@ export async function matchInstances(
     );
     if (groups.size > 0) return [...groups.values()].flatMap((group) => narrowed(group, behind));
   }
-  // RKE2, k3s and OpenShift name their member only when they start. A server that is new or was wiped has no identity yet.
-  const blank = instances.filter(({ platform, identity }) => ['rke2', 'k3s', 'openshift'].includes(platform) && identity === undefined);
-  const isUnnamed = blank.length === 1 && blank[0]!.effective.name === undefined && wanted.kubernetes !== false;
-  const urls = members.length === 0 ? endpoints : members.flatMap(({ peerUrls }) => peerUrls);
-  // Data that is damaged, or that this user may not read, can belong to any cluster.
-  const dataDir = blank[0]?.effective.dataDir;
+  const unnamed = await findUnnamedServer(instances, wanted, signal, root);
+  return unnamed === undefined ? [] : [{ instance: unnamed, member: undefined, by: 'installation', isForeign: false }];
+}
+
+/** RKE2, k3s and OpenShift name their member only when they start. A server that is new or was wiped has no identity yet. */
+async function findUnnamedServer(
+  instances: readonly EtcdInstance[],
+  { members = [], endpoints, kubernetes }: WantedCluster,
+  signal: AbortSignal,
+  root: string,
+): Promise<EtcdInstance | undefined> {
+  const servers = instances.filter(({ platform }) => ['rke2', 'k3s', 'openshift'].includes(platform));
+  const [server, another] = servers.filter(({ identity }) => identity === undefined);
+  if (server === undefined || another !== undefined) return undefined;
+  const { name, dataDir } = server.effective;
+  if (name !== undefined || kubernetes === false) return undefined;
+  // Only an empty server needs no address. Data that is damaged, or that this user may not read, can belong to any cluster.
   const isEmpty = dataDir !== undefined && (await isMissing(join(root, dataDir, 'member')));
-  const fits = isUnnamed && ((wanted.kubernetes === true && isEmpty) || (await isAnyOnThisHost(urls, signal)));
-  return fits ? [{ instance: blank[0]!, member: undefined, by: 'installation', isForeign: false }] : [];
+  if (kubernetes === true && isEmpty) return server;
+  const urls = members.length === 0 ? endpoints : members.flatMap(({ peerUrls }) => peerUrls);
+  return (await isAnyOnThisHost(urls, signal)) ? server : undefined;
 }
 
 export async function isAnyOnThisHost(urls: readonly string[], signal: AbortSignal): Promise<boolean> {
@@ -102,48 +114,92 @@ export function areDifferentClusters(a: KnownIds, b: KnownIds): boolean {
   return field !== undefined && !a[field].some((id) => b[field].includes(id));
 }
 
-async function matchInstance(
-  instance: EtcdInstance,
-  wanted: WantedCluster,
-  { isLocal, isBehind }: { readonly isLocal: boolean; readonly isBehind: boolean },
-): Promise<Match | undefined> {
-  const { clusterIds = [], members = [], seen = [] } = wanted;
-  const { identity, effective } = instance;
-  const foreign = isForeign(instance, wanted);
-  const hasId = identity !== undefined && !foreign && (clusterIds.length > 0 || members.some(({ id }) => id !== undefined));
-  const isDistinct = hasId && identity.clusterId !== DEFAULT_CLUSTER_ID;
-  const matchOf = (by: Match['by'], member: string | undefined): Match => ({ instance, member, by, isForeign: foreign });
-  const memberFor = (own: Partial<WantedMember> | undefined): WantedMember | undefined =>
-    own && members.find((member) => isSameMember(own, member, isLocal || isDistinct));
-  const configured = memberFor(effective as Partial<WantedMember>);
-  if (configured !== undefined) return matchOf(isDistinct ? 'id' : 'name', configured.name);
-  // Once etcd has data, it takes its peer URLs from there, and its settings may be out of date or unknown.
-  const stored = hasId ? await readOwnMember(instance) : undefined;
-  const recorded = memberFor(stored);
-  if (recorded !== undefined) return matchOf(isDistinct ? 'id' : 'name', recorded.name);
-  const name = stored?.name || effective.name;
-  const known = [...seen, ...members.map((member) => ({ name: member.name, id: member.id && hex(member.id) }))];
-  // IDs are derived from the peer URLs and the token, so an unrelated etcd with the same loopback URL has the same IDs.
-  if (
-    hasId &&
-    name !== undefined &&
-    known.some((member) => member.id === identity.memberId) &&
-    !known.some((member) => member.name === name)
-  )
-    return undefined;
-  const peerUrls = stored?.peerUrls ?? effective.peerUrls;
-  // The member may have joined after the backup.
-  if (isDistinct && (members.length === 0 || peerUrls.length === 0 || !peerUrls.every(isGeneric))) return matchOf('id', name);
-  if (hasId && isLocal && name !== 'default' && seen.some((member) => member.name === name)) return matchOf('name', name);
-  const exists = name !== undefined || identity !== undefined || instance.pid !== undefined;
-  return isBehind && exists && (members.length === 0 || name === undefined) ? matchOf('endpoint', name) : undefined;
+interface Reachability {
+  /** The cluster is reached on this host. */
+  readonly isLocal: boolean;
+  /** One of the endpoints leads to the instance. */
+  readonly isBehind: boolean;
 }
 
+/**
+ * What the IDs in an instance's data show.
+ * - `distinct`: they are those of the wanted cluster.
+ * - `default`: they are too, but every etcd with default settings has them.
+ * - `none`: they differ, or one side is unknown.
+ */
+type IdEvidence = 'distinct' | 'default' | 'none';
+
+/** Tries each kind of evidence, the strongest first. */
+async function matchInstance(instance: EtcdInstance, wanted: WantedCluster, { isLocal, isBehind }: Reachability): Promise<Match | undefined> {
+  const ids = idEvidenceOf(instance, wanted);
+  const matchOf = (by: Match['by'], member: string | undefined): Match => ({ instance, member, by, isForeign: isForeign(instance, wanted) });
+  const matchListedMember = (own: MemberAddress): Match | undefined => {
+    const trustsLoopback = isLocal || ids === 'distinct';
+    const member = wanted.members?.find((each) => isSameMember(own, each, trustsLoopback));
+    return member && matchOf(ids === 'distinct' ? 'id' : 'name', member.name);
+  };
+
+  const bySettings = matchListedMember(instance.effective);
+  if (bySettings !== undefined) return bySettings;
+
+  // Try its database. Once etcd has data, it takes its peer URLs from there, and its settings may be out of date or unknown.
+  const stored = ids === 'none' ? undefined : await readOwnMember(instance);
+  const byDatabase = stored && matchListedMember(stored);
+  if (byDatabase !== undefined) return byDatabase;
+
+  // It is not in the member list, or the list is unknown.
+  const name = stored?.name || instance.effective.name;
+  if (ids !== 'none') {
+    if (hasIdOfOtherMember(instance, name, wanted)) return undefined;
+    if (ids === 'distinct' && mayBeUnlistedMember(stored ?? instance.effective, wanted)) return matchOf('id', name);
+    if (isLocal && isSeenName(name, wanted)) return matchOf('name', name);
+  }
+  if (isBehind && mayMatchByEndpoint(instance, name, wanted)) return matchOf('endpoint', name);
+  return undefined;
+}
+
+function idEvidenceOf({ identity }: EtcdInstance, wanted: WantedCluster): IdEvidence {
+  const { clusterIds = [], members = [] } = wanted;
+  const knowsIds = clusterIds.length > 0 || members.some(({ id }) => id !== undefined);
+  if (identity === undefined || !knowsIds || isForeign({ identity }, wanted)) return 'none';
+  return identity.clusterId === DEFAULT_CLUSTER_ID ? 'default' : 'distinct';
+}
+
+/**
+ * Whether the cluster knows the instance's member ID, but not its name. IDs are derived from the peer URLs and the token,
+ * so an unrelated etcd with the same loopback URL has the same IDs.
+ */
+function hasIdOfOtherMember({ identity }: EtcdInstance, name: string | undefined, { members = [], seen = [] }: WantedCluster): boolean {
+  if (identity === undefined || name === undefined) return false;
+  const known = [...seen, ...members.map((member) => ({ name: member.name, id: member.id && hex(member.id) }))];
+  const isIdKnown = known.some((member) => member.id === identity.memberId);
+  const isNameKnown = known.some((member) => member.name === name);
+  return isIdKnown && !isNameKnown;
+}
+
+/** A member may have joined after the backup. That is not assumed if its peer URLs are the same on every host. */
+function mayBeUnlistedMember({ peerUrls }: MemberAddress, { members = [] }: WantedCluster): boolean {
+  const hasOnlyGenericUrls = peerUrls.length > 0 && peerUrls.every(isGeneric);
+  return members.length === 0 || !hasOnlyGenericUrls;
+}
+
+function isSeenName(name: string | undefined, { seen = [] }: WantedCluster): boolean {
+  return name !== 'default' && seen.some((member) => member.name === name);
+}
+
+/** An endpoint decides only if no names can be compared. An instance without a name must have data or a process. */
+function mayMatchByEndpoint({ identity, pid }: EtcdInstance, name: string | undefined, { members = [] }: WantedCluster): boolean {
+  if (name !== undefined) return members.length === 0;
+  return identity !== undefined || pid !== undefined;
+}
+
+type MemberAddress = Pick<Launch, 'name' | 'peerUrls' | 'clientUrls'>;
+
 /** @param trustsLoopback whether URLs that are the same on every host count */
-function isSameMember(own: Partial<WantedMember>, member: WantedMember, trustsLoopback: boolean): boolean {
+function isSameMember(own: MemberAddress, member: WantedMember, trustsLoopback: boolean): boolean {
   if (own.name !== member.name) return false;
   const lists = (['peerUrls', 'clientUrls'] as const).flatMap((field) => {
-    const [ours, theirs] = [(own[field] ?? []).map(canonical), member[field].map(canonical)];
+    const [ours, theirs] = [own[field].map(canonical), member[field].map(canonical)];
     return ours.length === 0 || theirs.length === 0 ? [] : [ours.filter((url) => theirs.includes(url))];
   });
   return lists.flat().some((url) => !isGeneric(url)) || (trustsLoopback && lists.length > 0 && lists.every(({ length }) => length > 0));

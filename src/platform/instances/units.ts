@@ -44,27 +44,24 @@ export async function readUnit(
 ): Promise<FoundDefinition | undefined> {
   const written = await readUnitFiles(unit, root);
   const loaded = root === '/' ? await showUnit(unit, signal) : undefined;
-  // Only the files show where an argument with spaces ends.
-  const isSameCommand = written?.service.argv.join(' ') === loaded?.service?.argv.join(' ');
-  const service = loaded?.service && written && isSameCommand ? { ...loaded.service, ...commandOf(written.service) } : loaded?.service;
-  const isNamed = isEtcd || ETCD_UNIT_NAME.test(unit);
-  const read = (from: Service | undefined): Promise<ServiceLaunch | undefined> | undefined =>
-    from && readService(from, { isEtcd: isNamed, replaced }, root);
+  const service = withArgumentBoundaries(loaded?.service, written?.service);
+
+  // What systemd has loaded counts. The files matter if it has loaded nothing, or if they have changed since.
+  const needsFiles = service === undefined || loaded?.isStale === true;
+  const options = { isEtcd: isEtcd || ETCD_UNIT_NAME.test(unit), replaced };
   const [current, onDisk] = await Promise.all([
-    read(service),
-    service === undefined || loaded?.isStale ? read(written?.service) : undefined,
+    service && readService(service, options, root),
+    needsFiles && written ? readService(written.service, options, root) : undefined,
   ]);
   const found = current ?? onDisk;
   if (found === undefined) return undefined;
-  const isUnclear =
-    current && onDisk && (current.launch.dataDir !== onDisk.launch.dataDir || current.launch.walDir !== onDisk.launch.walDir);
-  const unclear = `systemd has loaded ${unit} with ${current?.launch.dataDir}, but its files name ${onDisk?.launch.dataDir}: run \`systemctl daemon-reload\``;
+
   return {
     platform: 'systemd',
     label: unit,
     unit: unit.replace(/\.service$/, ''),
     files: [...(written?.files ?? []), ...found.files],
-    next: isUnclear ? { ...found.launch, dataDir: undefined, walDir: undefined, unknown: unclear } : found.launch,
+    next: current && onDisk ? launchOfStaleUnit(unit, current.launch, onDisk.launch) : found.launch,
     defect: found.defect,
     // A container runs in a control group of its own.
     ...(found.isDirect ? { cgroup: `/${unit}` } : {}),
@@ -78,8 +75,18 @@ export async function readUnitCommand(unit: string, root: string): Promise<reado
   return written === undefined ? [] : (await readCommand(written.service, undefined, root)).argv;
 }
 
-function commandOf({ argv, expands }: Service): Pick<Service, 'argv' | 'expands'> {
-  return { argv, expands };
+/** Takes the arguments from the files, if they have the same command. Only the files show where an argument with spaces ends. */
+function withArgumentBoundaries(loaded: Service | undefined, written: Service | undefined): Service | undefined {
+  if (loaded === undefined || written === undefined) return loaded;
+  const isSameCommand = written.argv.join(' ') === loaded.argv.join(' ');
+  return isSameCommand ? { ...loaded, argv: written.argv, expands: written.expands } : loaded;
+}
+
+/** If the loaded unit and its files name different directories, those of the next start are unknown. */
+function launchOfStaleUnit(unit: string, loaded: Launch, onDisk: Launch): Launch {
+  if (loaded.dataDir === onDisk.dataDir && loaded.walDir === onDisk.walDir) return loaded;
+  const conflict = `systemd has loaded ${unit} with ${loaded.dataDir}, but its files name ${onDisk.dataDir}`;
+  return { ...loaded, dataDir: undefined, walDir: undefined, unknown: `${conflict}: run \`systemctl daemon-reload\`` };
 }
 
 interface ServiceLaunch {
