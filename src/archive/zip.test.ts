@@ -45,10 +45,11 @@ describe('a zip archive with one file', () => {
 
   test.each<[string, Buffer, string, RegExp]>([
     ['two files', one({}, [{ name: 'b', plain }]), 'usage', /exactly one snapshot/],
+    ['a thousand more files', one({}, Array.from({ length: 1000 }, (_, i) => ({ name: `${i}`, plain: Buffer.alloc(0) }))), 'usage', /contains 1001 entries/],
     ['no file', zipFile([{ name: 'a/', plain: Buffer.alloc(0) }]), 'usage', /exactly one snapshot/],
     ['an encrypted file', one({ flags: 9 }), 'usage', /is encrypted/],
     ['an unsupported compression method', one({ method: 93 }), 'usage', /compression method 93/],
-    ['a truncated archive', one().subarray(0, -30), 'verification-failed', /end record is missing/],
+    ['a truncated archive', one().subarray(0, -30), 'verification-failed', /is damaged: .*truncated/],
     ['a wrong CRC32', one({ lie: { crc32: 1 } }), 'verification-failed', /etcd-snapshot-a-1763805600 does not match its CRC32/],
     ['more than it declares', one({ lie: { plainBytes: 1000 } }), 'verification-failed', /more than the declared 1000 bytes/],
     [

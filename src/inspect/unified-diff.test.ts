@@ -49,4 +49,12 @@ describe('unifiedLines', () => {
     expect(lines).toHaveLength(2201);
     expect(patched(before, lines)).toEqual(after);
   });
+
+  test('leaves out the common start and end of texts that differ too much', () => {
+    const before = Array.from({ length: 40 }, (_, i) => `a${i}`);
+    const after = before.toSpliced(20, 1, ...Array.from({ length: 1100 }, (_, i) => `b${i}`));
+    const lines = unifiedLines(before, after);
+    expect(lines[0]).toBe('@@ -18,7 +18,1106 @@');
+    expect(patched(before, lines)).toEqual(after);
+  });
 });
