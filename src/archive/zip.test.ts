@@ -45,7 +45,15 @@ describe('a zip archive with one file', () => {
 
   test.each<[string, Buffer, string, RegExp]>([
     ['two files', one({}, [{ name: 'b', plain }]), 'usage', /exactly one snapshot/],
-    ['a thousand more files', one({}, Array.from({ length: 1000 }, (_, i) => ({ name: `${i}`, plain: Buffer.alloc(0) }))), 'usage', /contains 1001 entries/],
+    [
+      'a thousand more files',
+      one(
+        {},
+        Array.from({ length: 1000 }, (_, i) => ({ name: `${i}`, plain: Buffer.alloc(0) })),
+      ),
+      'usage',
+      /contains 1001 entries/,
+    ],
     ['no file', zipFile([{ name: 'a/', plain: Buffer.alloc(0) }]), 'usage', /exactly one snapshot/],
     ['an encrypted file', one({ flags: 9 }), 'usage', /is encrypted/],
     ['an unsupported compression method', one({ method: 93 }), 'usage', /compression method 93/],

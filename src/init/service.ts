@@ -12,7 +12,15 @@ import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
 import { isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
 import type { StoreAccess } from './store-access.ts';
-import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, isTemporary, type ServiceNeeds, type UsedPath } from './units.ts';
+import {
+  CERTIFICATES_UNIT,
+  certificateUnitsOf,
+  dropInOf,
+  environmentFileOf,
+  isTemporary,
+  type ServiceNeeds,
+  type UsedPath,
+} from './units.ts';
 
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
@@ -129,7 +137,10 @@ async function listClusterInputs({ backup, drill, endpoints }: ClusterConfig, si
 }
 
 async function readUsedPaths(writable: readonly string[], readOnly: readonly string[], readsAllFiles: boolean): Promise<UsedPath[]> {
-  const paths = await Promise.all([...writable.map((path) => readUsedPath(path, true)), ...readOnly.map((path) => readUsedPath(path, false))]);
+  const paths = await Promise.all([
+    ...writable.map((path) => readUsedPath(path, true)),
+    ...readOnly.map((path) => readUsedPath(path, false)),
+  ]);
   // No directory is closed to a service that may read every file.
   return readsAllFiles ? paths.map((path) => ({ ...path, closedParent: undefined })) : paths;
 }

@@ -6,10 +6,11 @@
 import { WardenError } from '../errors.ts';
 import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
 import { messageOfKind } from './fields.ts';
-import { Draft, isObject } from './manifest-draft.ts';
+import { isObject } from './json.ts';
+import { Draft } from './manifest-draft.ts';
+import type { Json, JsonObject, StoredObject } from './types.ts';
 import { MessageReader } from './message-reader.ts';
 import { contentsOf, recordsIn } from './field-records.ts';
-import type { Json, JsonObject, StoredObject } from './types.ts';
 import { MANAGED_FIELDS, RAW } from './last-writer.ts';
 
 /** The metadata fields that change on every write, with their protobuf field numbers. */

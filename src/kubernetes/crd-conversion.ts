@@ -1,4 +1,5 @@
-import { type Draft, isObject, listOf } from './manifest-draft.ts';
+import { isObject, listOf } from './json.ts';
+import type { Draft } from './manifest-draft.ts';
 import type { Json, JsonObject } from './types.ts';
 
 const V1BETA1 = 'apiextensions.k8s.io/v1beta1';

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import type { Json, JsonObject } from './types.ts';
+import type { Json, JsonObject, Scalar } from './types.ts';
 
 /** The maximum nesting depth. Deeper objects do not come from Kubernetes, and would overflow the stack of any function that walks them. */
 export const MAX_DEPTH = 300;
@@ -16,8 +16,33 @@ export function parseJson(bytes: Buffer): Json | undefined {
   }
 }
 
-export function isObject(value: Json | undefined): value is JsonObject {
+type ObjectIn<Value> = Exclude<Value, Scalar | readonly Json[] | undefined>;
+type ItemIn<Value> = Value extends readonly (infer Item extends Json)[] ? Item : never;
+
+export function isObject<Value extends Json | undefined>(value: Value): value is ObjectIn<Value> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Anything but a list counts as an empty list. */
+export function listOf<Value extends Json | undefined>(value: Value): readonly ItemIn<Value>[] {
+  return Array.isArray(value) ? (value as ItemIn<Value>[]) : [];
+}
+
+/** Returns the items of a list that are objects. */
+export function objectsOf<Value extends Json | undefined>(value: Value): ObjectIn<ItemIn<Value>>[] {
+  return listOf(value).filter(isObject);
+}
+
+/** Anything but a string counts as an empty string. */
+export function textOf(value: Json | undefined): string {
+  return typeof value === 'string' ? value : '';
+}
+
+/** Reads a nested field of a document that has no type in objects.ts. */
+export function partOf(root: Json | undefined, ...path: readonly string[]): Json | undefined {
+  let value = root;
+  for (const name of path) value = isObject(value) ? value[name] : undefined;
+  return value;
 }
 
 /** Keeps a field named `__proto__`, which an assignment would lose. */

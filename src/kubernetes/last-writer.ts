@@ -1,7 +1,8 @@
 import { WardenError } from '../errors.ts';
 import { readInt64, VARINT } from '../mvcc/protobuf.ts';
 import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
-import { isObject, listOf, textOf } from './manifest-draft.ts';
+import { objectsOf, textOf } from './json.ts';
+import type { KubernetesObject } from './objects.ts';
 import { contentsOf, recordsIn } from './field-records.ts';
 
 /** The field numbers of `runtime.Unknown.raw`, the metadata of every kind, and `ObjectMeta.managedFields`. */
@@ -44,8 +45,7 @@ function numberIn(record: Buffer | undefined): bigint {
 /** Reads JSON and CBOR values. UTC times can be compared as strings. */
 function entriesOfText(value: Buffer): readonly { readonly manager: string; readonly time: string }[] {
   const stored = decodeStored(value);
-  const metadata = stored?.sealed === undefined ? stored?.data['metadata'] : undefined;
-  return listOf(isObject(metadata) ? metadata['managedFields'] : undefined)
-    .filter(isObject)
-    .map(({ manager, time }) => ({ manager: textOf(manager), time: textOf(time) }));
+  if (stored === undefined || stored.sealed !== undefined) return [];
+  const { metadata }: KubernetesObject = stored.data;
+  return objectsOf(metadata?.managedFields).map(({ manager, time }) => ({ manager: textOf(manager), time: textOf(time) }));
 }

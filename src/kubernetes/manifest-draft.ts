@@ -1,3 +1,4 @@
+import { isObject, partOf } from './json.ts';
 import type { Json, JsonObject } from './types.ts';
 
 /** The path segment that matches all elements of a list. */
@@ -63,24 +64,6 @@ export class Draft {
     });
     return removed;
   }
-}
-
-export function isObject(value: Json | undefined): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-export function partOf(root: Json | undefined, ...path: readonly string[]): Json | undefined {
-  let value = root;
-  for (const name of path) value = isObject(value) ? value[name] : undefined;
-  return value;
-}
-
-export function listOf(value: Json | undefined): readonly Json[] {
-  return Array.isArray(value) ? (value as readonly Json[]) : [];
-}
-
-export function textOf(value: Json | undefined): string {
-  return typeof value === 'string' ? value : '';
 }
 
 function changed(value: Json, [name, ...rest]: readonly string[], change: (value: Json) => Json | undefined): Json | undefined {

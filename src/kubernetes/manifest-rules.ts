@@ -3,7 +3,9 @@
  * resources that may no longer exist or may now belong to another object.
  */
 import { convertCrd } from './crd-conversion.ts';
-import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
+import { isObject, listOf, objectsOf, textOf } from './json.ts';
+import { type Draft, EACH } from './manifest-draft.ts';
+import type { Job, PersistentVolume, PersistentVolumeClaim, Pod, Service } from './objects.ts';
 import type { Json, StoredObject } from './types.ts';
 
 type Rule = (draft: Draft) => void;
@@ -32,7 +34,8 @@ export function rulesFor({ apiVersion, kind }: Pick<StoredObject, 'apiVersion' |
 
 /** Another Service may have the IP address by now. If the address is omitted, the API server assigns one. */
 function service(draft: Draft): void {
-  const address = draft.get('spec', 'clusterIP');
+  const { spec }: Service = draft.data;
+  const address = spec?.clusterIP;
   if (typeof address !== 'string' || address === '' || address === 'None') return;
   draft.remove('spec', 'clusterIP');
   draft.remove('spec', 'clusterIPs');
@@ -54,25 +57,22 @@ const TOKEN_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
 /** The API server adds a volume with the service account token. An old volume may refer to a Secret that no longer exists. */
 function tokenVolumes(draft: Draft): void {
-  const account = draft.get('spec', 'serviceAccountName');
-  const generated = new Set(
-    listOf(draft.get('spec', 'volumes')).flatMap((volume) => {
-      const name = isObject(volume) ? volume['name'] : undefined;
-      if (typeof name !== 'string') return [];
-      return name.startsWith('kube-api-access-') || isGenerated(name, account, 'token') ? [name] : [];
-    }),
-  );
+  const { spec }: Pod = draft.data;
+  const names = objectsOf(spec?.volumes).map(({ name }) => textOf(name));
+  const isToken = (name: string): boolean => name.startsWith('kube-api-access-') || isGenerated(name, spec?.serviceAccountName, 'token');
+  const generated = new Set(names.filter(isToken));
   if (generated.size === 0) return;
   const without = (value: Json): Json =>
     listOf(value).filter(
       (each) => !isObject(each) || !generated.has(textOf(each['name'])) || (each['mountPath'] ?? TOKEN_PATH) !== TOKEN_PATH,
     );
-  for (const containers of ['containers', 'initContainers']) {
+  for (const containers of ['containers', 'initContainers'] as const) {
     draft.change(['spec', containers, EACH, 'volumeMounts'], without);
     draft.change(['spec', containers, EACH, 'volumeMounts'], (mounts) => (listOf(mounts).length === 0 ? undefined : mounts));
-    for (const container of listOf(draft.get('spec', containers)))
-      for (const mount of isObject(container) ? listOf(container['volumeMounts']) : [])
-        if (isObject(mount)) generated.delete(textOf(mount['name']));
+    // Keep a volume that is also mounted at another path.
+    const edited: Pod = draft.data;
+    const otherMounts = objectsOf(edited.spec?.[containers]).flatMap(({ volumeMounts }) => objectsOf(volumeMounts));
+    for (const { name } of otherMounts) generated.delete(textOf(name));
   }
   draft.change(['spec', 'volumes'], without);
   draft.removeEmpty('spec', 'volumes');
@@ -103,11 +103,12 @@ function tokenSecret(draft: Draft): void {
 
 function persistentVolume(draft: Draft): void {
   draft.remove('metadata', 'annotations', 'pv.kubernetes.io/bound-by-controller');
-  const claim = draft.get('spec', 'claimRef');
+  const { spec }: PersistentVolume = draft.data;
+  const claim = spec?.claimRef;
   if (!isObject(claim)) return;
   draft.remove('spec', 'claimRef', 'uid');
   draft.remove('spec', 'claimRef', 'resourceVersion');
-  draft.comment(`the volume is reserved for the PVC ${textOf(claim['namespace'])}/${textOf(claim['name'])}; the PVC's old UID was omitted`);
+  draft.comment(`the volume is reserved for the PVC ${textOf(claim.namespace)}/${textOf(claim.name)}; the PVC's old UID was omitted`);
 }
 
 const PVC_BINDING_ANNOTATIONS = [
@@ -121,7 +122,8 @@ const PVC_BINDING_ANNOTATIONS = [
 /** The volume name is kept: without it, an application could start with an empty volume while its data still exists. */
 function persistentVolumeClaim(draft: Draft): void {
   for (const name of PVC_BINDING_ANNOTATIONS) draft.remove('metadata', 'annotations', name);
-  const volume = draft.get('spec', 'volumeName');
+  const { spec }: PersistentVolumeClaim = draft.data;
+  const volume = spec?.volumeName;
   if (typeof volume !== 'string' || volume === '') return;
   draft.comment(
     `the PVC waits for its old volume ${volume}; if the volume no longer exists, remove spec.volumeName to get a new, empty one`,
@@ -132,11 +134,12 @@ function persistentVolumeClaim(draft: Draft): void {
 const JOB_LABELS = ['controller-uid', 'batch.kubernetes.io/controller-uid', 'job-name', 'batch.kubernetes.io/job-name'];
 
 function job(draft: Draft): void {
-  const conditions = listOf(draft.get('status', 'conditions'));
-  if (conditions.some((each) => isObject(each) && each['status'] === 'True' && (each['type'] === 'Complete' || each['type'] === 'Failed')))
+  const { spec, status }: Job = draft.data;
+  const conditions = objectsOf(status?.conditions);
+  if (conditions.some((each) => each.status === 'True' && (each.type === 'Complete' || each.type === 'Failed')))
     draft.comment('this job had finished; if you apply it, it runs again');
   draft.remove('metadata', 'annotations', 'batch.kubernetes.io/job-tracking');
-  if (draft.get('spec', 'manualSelector') === true) return;
+  if (spec?.manualSelector === true) return;
   // The API server generates the selector and these labels from the new UID, and rejects the old values.
   draft.remove('spec', 'selector');
   for (const label of JOB_LABELS) {

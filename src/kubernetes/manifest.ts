@@ -1,8 +1,9 @@
 /** Converts a stored object to a manifest that `kubectl apply` accepts in a cluster where the object does not exist. */
-import { Draft, isObject, textOf } from './manifest-draft.ts';
+import { isObject, textOf } from './json.ts';
+import { Draft } from './manifest-draft.ts';
+import type { Json, JsonObject, StoredObject } from './types.ts';
 import { rulesFor } from './manifest-rules.ts';
 import { toServedVersion } from './served-version.ts';
-import type { Json, JsonObject, StoredObject } from './types.ts';
 import { yamlComment, yamlOf } from './yaml.ts';
 
 export interface Manifest {

@@ -1,8 +1,8 @@
 /** Reads Kubernetes manifests in the forms that users supply: YAML or JSON, one object, several documents, or a list from `kubectl get`. */
 import { asError, usageError } from '../errors.ts';
-import { isObject, listOf, textOf } from './manifest-draft.ts';
-import { readYamlDocuments } from './read-yaml.ts';
+import { isObject, listOf, textOf } from './json.ts';
 import type { Json, JsonObject } from './types.ts';
+import { readYamlDocuments } from './read-yaml.ts';
 
 /** Parsing takes over 100 bytes of memory per byte of YAML. etcd itself stores no object above 1.5 MiB by default. */
 export const MAX_MANIFEST_BYTES = 2 * 2 ** 20;

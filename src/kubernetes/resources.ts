@@ -1,7 +1,7 @@
 import { closest } from '../util/suggestions.ts';
-import { isObject, listOf } from './manifest-draft.ts';
-import { type Row, TABLE } from './resources-table.ts';
+import { isObject, listOf } from './json.ts';
 import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
+import { type Row, TABLE } from './resources-table.ts';
 
 /** The prefix under which an API server stores its objects, unless `--etcd-prefix` overrides it. */
 export const REGISTRY = '/registry';

@@ -3,7 +3,8 @@
  * version. This module converts such an object to the served version. Source: the Deprecated API Migration Guide
  * (kubernetes.io/docs/reference/using-api/deprecation-guide).
  */
-import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
+import { isObject, listOf, textOf } from './json.ts';
+import { type Draft, EACH } from './manifest-draft.ts';
 import type { Json, JsonObject } from './types.ts';
 
 type Row = readonly [from: string, kinds: string, to: string, since: string];

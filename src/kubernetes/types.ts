@@ -1,5 +1,7 @@
 /** JSON data as in the Kubernetes API. Integers beyond 2^53 are bigints. */
-export type Json = null | boolean | number | bigint | string | readonly Json[] | JsonObject;
+export type Json = Scalar | readonly Json[] | JsonObject;
+
+export type Scalar = null | boolean | number | bigint | string;
 
 export interface JsonObject {
   readonly [name: string]: Json;

@@ -88,7 +88,9 @@ export function readSources(directory: string): SourceFile[] {
 export function importsOf(file: SourceFile): string[] {
   const code = withoutComments(file.text);
   const names = [...code.matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? '');
-  return names.map((name) => (name.startsWith('.') ? posix.join(posix.dirname(file.path), name) : name));
+  // A declaration file has no code, so nothing loads it.
+  const modules = names.filter((name) => !name.endsWith('.d.ts'));
+  return modules.map((name) => (name.startsWith('.') ? posix.join(posix.dirname(file.path), name) : name));
 }
 
 // Like IMPORT, but only for static imports that remain after types are stripped.

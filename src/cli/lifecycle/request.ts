@@ -26,7 +26,12 @@ export interface CommandRequest extends CliEnvironment {
   readonly skipsConfig: boolean;
 }
 
-export function requestOf(definition: NamedCommand, args: readonly string[], options: Options, environment: CliEnvironment): CommandRequest {
+export function requestOf(
+  definition: NamedCommand,
+  args: readonly string[],
+  options: Options,
+  environment: CliEnvironment,
+): CommandRequest {
   return {
     ...environment,
     definition,
@@ -43,4 +48,3 @@ export function withoutOwnFlags({ options: own = [] }: NamedCommand, options: Op
   const names = new Set(own.flatMap((flag) => (typeof flag === 'string' ? [] : new Option(flag[0]).attributeName())));
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.has(name)));
 }
-

@@ -10,9 +10,9 @@ import { flagName } from '../../config/options/option.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
-import { partOf, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-manifests.ts';
+import { listOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
+import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-manifests.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, findEtcd, unitOf } from '../../platform/statefulset/read.ts';
 import { command } from '../../util/quote.ts';
@@ -214,7 +214,7 @@ function inPod(flags: readonly string[], files: Map<string, string>): string[] {
 function refuseUnreadable({ request: { source } }: PreparedRestore, { stores }: RestoreInputs, warden: WardenContainer | undefined): void {
   const names = source.backup?.copies.filter(({ data }) => data === 'present').map(({ store }) => store) ?? [];
   const holding = stores.filter(({ name }) => names.includes(name));
-  const mounts = listOf(warden?.container['volumeMounts']).map((mount) => textOf(partOf(mount, 'mountPath')));
+  const mounts = listOf(warden?.container.volumeMounts).map((mount) => textOf(mount?.mountPath));
   const isReadable = holding.some(
     ({ kind, location }) => kind !== 'local' || mounts.some((path) => path !== '' && `${location}/`.startsWith(`${path}/`)),
   );

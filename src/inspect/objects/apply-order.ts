@@ -1,5 +1,6 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
-import { isObject, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
 
 /** Dependencies come first. */
@@ -80,10 +81,10 @@ const CONTROLLERS: ReadonlySet<string> = new Set(['v1', 'apps/v1', 'batch/v1']);
 /** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
 export function isSkippedOnApply({ kind, name, apiVersion, data }: StoredObject): boolean {
   if (CREATED_BY_KUBERNETES.has(kind) && isBuiltInGroup(apiVersion)) return true;
-  const metadata = objectOf(data['metadata']);
-  const owners = listOf(metadata['ownerReferences']).map(objectOf);
+  const { metadata }: KubernetesObject = data;
+  const owners = objectsOf(metadata?.ownerReferences);
   if (owners.some(({ controller, apiVersion: version }) => controller === true && CONTROLLERS.has(textOf(version)))) return true;
-  const [labels, annotations] = [objectOf(metadata['labels']), objectOf(metadata['annotations'])];
+  const [labels, annotations] = [objectOf(metadata?.labels), objectOf(metadata?.annotations)];
   switch (kind) {
     case 'ConfigMap':
       return name === 'kube-root-ca.crt';
@@ -93,7 +94,7 @@ export function isSkippedOnApply({ kind, name, apiVersion, data }: StoredObject)
       return textOf(labels['endpointslice.kubernetes.io/managed-by']).endsWith('.k8s.io');
     case 'Job':
     case 'Pod':
-      return hasFinished(objectOf(data['status']));
+      return hasFinished(data);
     default:
       return false;
   }
@@ -104,11 +105,11 @@ function isBuiltInGroup(apiVersion: string): boolean {
   return !apiVersion.includes('.') || apiVersion.split('/')[0]!.endsWith('.k8s.io');
 }
 
-function hasFinished({ phase, conditions }: JsonObject): boolean {
+/** A pod has a phase. A Job has conditions of the same form as a pod's. */
+function hasFinished(object: Pod): boolean {
+  const { phase, conditions } = object.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return true;
-  return listOf(conditions)
-    .map(objectOf)
-    .some(({ type, status }) => status === 'True' && (type === 'Complete' || type === 'Failed'));
+  return objectsOf(conditions).some(({ type, status }) => status === 'True' && (type === 'Complete' || type === 'Failed'));
 }
 
 function objectOf(value: Json | undefined): JsonObject {

@@ -1,6 +1,6 @@
 /** Compares two versions of an object field by field. Ignores fields that change on every write. */
+import { isObject } from '../../kubernetes/json.ts';
 import type { Json, StoredObject } from '../../kubernetes/types.ts';
-import { isObject } from '../../kubernetes/manifest-draft.ts';
 import { contentOf } from '../../kubernetes/comparable.ts';
 
 export interface ChangedField {

@@ -1,6 +1,6 @@
 /** Finds the Docker containers that run etcd, including stopped ones, in the files of the Docker daemon. */
 import { join } from 'node:path';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { assignmentOf, findEtcdCommand } from './command-line.ts';
 import { listNames, readText, viewThrough } from './files.ts';

@@ -130,9 +130,18 @@ interface Reachability {
 type IdEvidence = 'distinct' | 'default' | 'none';
 
 /** Tries each kind of evidence, the strongest first. */
-async function matchInstance(instance: EtcdInstance, wanted: WantedCluster, { isLocal, isBehind }: Reachability): Promise<Match | undefined> {
+async function matchInstance(
+  instance: EtcdInstance,
+  wanted: WantedCluster,
+  { isLocal, isBehind }: Reachability,
+): Promise<Match | undefined> {
   const ids = idEvidenceOf(instance, wanted);
-  const matchOf = (by: Match['by'], member: string | undefined): Match => ({ instance, member, by, isForeign: isForeign(instance, wanted) });
+  const matchOf = (by: Match['by'], member: string | undefined): Match => ({
+    instance,
+    member,
+    by,
+    isForeign: isForeign(instance, wanted),
+  });
   const matchListedMember = (own: MemberAddress): Match | undefined => {
     const trustsLoopback = isLocal || ids === 'distinct';
     const member = wanted.members?.find((each) => isSameMember(own, each, trustsLoopback));

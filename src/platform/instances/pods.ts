@@ -1,6 +1,7 @@
 /** Finds the static pods that run etcd, including those whose manifest was moved out to stop it. */
 import { basename, join } from 'node:path';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, objectsOf, partOf, textOf } from '../../kubernetes/json.ts';
+import type { Container, Pod, Volume as PodVolume, VolumeMount } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { parseYaml } from '../settings.ts';
 import { withReferences } from '../statefulset/environment.ts';
@@ -66,7 +67,7 @@ export async function readPodLaunches(text: string, root: string): Promise<Launc
     containers.map((container) => {
       const { argv, environment } = commandOf(container);
       const view = viewOfContainer(container, volumes, root);
-      const image = textOf(container['image']) || textOf(container['name']);
+      const image = textOf(container.image) || textOf(container.name);
       return inImage({ image, argv }, { environment, view }, root);
     }),
   );
@@ -75,36 +76,33 @@ export async function readPodLaunches(text: string, root: string): Promise<Launc
 
 export async function parsePod(
   text: string,
-): Promise<{ readonly containers: readonly JsonObject[]; readonly volumes: readonly JsonObject[] }> {
-  const pod = objectOf(await parseYaml(text));
-  const objectsIn = (field: string): JsonObject[] => listOf(partOf(pod, 'spec', field)).filter(isObject);
-  return { containers: objectsIn('containers'), volumes: objectsIn('volumes') };
+): Promise<{ readonly containers: readonly Container[]; readonly volumes: readonly PodVolume[] }> {
+  const { spec }: Pod = objectOf(await parseYaml(text));
+  return { containers: objectsOf(spec?.containers), volumes: objectsOf(spec?.volumes) };
 }
 
 function objectOf(value: object | undefined): JsonObject {
   return (value ?? {}) as JsonObject;
 }
 
-export function commandOf(container: JsonObject): { readonly argv: readonly string[]; readonly environment: ReadonlyMap<string, string> } {
+export function commandOf(container: Container): { readonly argv: readonly string[]; readonly environment: ReadonlyMap<string, string> } {
   const environment = new Map<string, string>();
-  for (const entry of listOf(container['env']).filter(isObject)) {
-    const name = textOf(entry['name']);
-    environment.set(
-      name,
-      isObject(entry['valueFrom']) ? unknown(`the variable ${name}`) : withReferences(textOf(entry['value']), environment),
-    );
+  for (const entry of objectsOf(container.env)) {
+    const name = textOf(entry.name);
+    environment.set(name, isObject(entry.valueFrom) ? unknown(`the variable ${name}`) : withReferences(textOf(entry.value), environment));
   }
-  const argv = [...listOf(container['command']), ...listOf(container['args'])].map((arg) => withReferences(textOf(arg), environment));
+  const argv = [...listOf(container.command), ...listOf(container.args)].map((arg) => withReferences(textOf(arg), environment));
   return { argv, environment };
 }
 
-export function viewOfContainer(container: JsonObject, volumes: readonly JsonObject[], root: string): FileView {
-  const mounts = listOf(container['volumeMounts']).flatMap((mount) => (isObject(mount) ? [volumeOf(mount, volumes)] : []));
-  return viewThrough(mounts, textOf(container['workingDir']) || undefined, root);
+export function viewOfContainer(container: Container, volumes: readonly PodVolume[], root: string): FileView {
+  const mounts = objectsOf(container.volumeMounts).map((mount) => volumeOf(mount, volumes));
+  return viewThrough(mounts, textOf(container.workingDir) || undefined, root);
 }
 
-function volumeOf(mount: JsonObject, volumes: readonly JsonObject[]): Volume {
-  const hostPath = textOf(partOf(volumes.find(({ name }) => name === mount['name']) ?? {}, 'hostPath', 'path'));
-  const isKnown = hostPath.startsWith('/') && mount['subPathExpr'] === undefined;
-  return { target: textOf(mount['mountPath']), source: isKnown ? join(hostPath, textOf(mount['subPath'])) : undefined };
+function volumeOf(mount: VolumeMount, volumes: readonly PodVolume[]): Volume {
+  const volume = volumes.find(({ name }) => name === mount.name);
+  const hostPath = textOf(volume?.hostPath?.path);
+  const isKnown = hostPath.startsWith('/') && mount.subPathExpr === undefined;
+  return { target: textOf(mount.mountPath), source: isKnown ? join(hostPath, textOf(mount.subPath)) : undefined };
 }

@@ -1,8 +1,8 @@
 /** Reads the log that the kubelet keeps for a static pod. */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
+import { textOf } from '../../kubernetes/json.ts';
+import type { Pod } from '../../kubernetes/objects.ts';
 import { listNames } from '../instances/files.ts';
 import { readManifestFiles } from '../instances/pods.ts';
 import { parseYaml } from '../settings.ts';
@@ -40,6 +40,6 @@ export async function readPodLog(manifest: string, root = '/'): Promise<PodLog |
 }
 
 async function prefixOf(manifest: string): Promise<string> {
-  const pod = ((await parseYaml(manifest)) ?? {}) as JsonObject;
-  return `${textOf(partOf(pod, 'metadata', 'namespace')) || 'default'}_${textOf(partOf(pod, 'metadata', 'name'))}-`;
+  const pod = ((await parseYaml(manifest)) ?? {}) as Pod;
+  return `${textOf(pod.metadata?.namespace) || 'default'}_${textOf(pod.metadata?.name)}-`;
 }

@@ -1,5 +1,6 @@
 /** Resolves the environment variables of a container in one pod of a StatefulSet. */
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap, Container, EnvVarSource, LocalObjectReference, PodTemplateSpec } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { unknown } from './unknown-values.ts';
 
@@ -8,22 +9,21 @@ export interface PodIdentity {
   readonly ordinal: string;
   readonly namespace: string | undefined;
   /** The pod template, whose labels and annotations every pod has. */
-  readonly template: Json | undefined;
-  readonly configMaps: readonly JsonObject[];
+  readonly template: PodTemplateSpec | null | undefined;
+  readonly configMaps: readonly ConfigMap[];
 }
 
 export type Variables = ReadonlyMap<string, string>;
 
-export function variablesOf(container: JsonObject, identity: PodIdentity): Variables {
+export function variablesOf(container: Container, identity: PodIdentity): Variables {
   const variables = new Map<string, string>();
-  for (const source of listOf(container['envFrom']))
-    for (const [key, value] of Object.entries(dataOf(partOf(source, 'configMapRef'), identity)))
-      variables.set(`${textOf(partOf(source, 'prefix'))}${key}`, textOf(value));
-  for (const entry of listOf(container['env'])) {
-    if (!isObject(entry)) continue;
-    const name = textOf(entry['name']);
-    const from = entry['valueFrom'];
-    variables.set(name, isObject(from) ? referenced(from, name, identity) : withReferences(textOf(entry['value']), variables));
+  for (const source of listOf(container.envFrom))
+    for (const [key, value] of Object.entries(dataOf(source?.configMapRef, identity)))
+      variables.set(`${textOf(source?.prefix)}${key}`, textOf(value));
+  for (const entry of objectsOf(container.env)) {
+    const name = textOf(entry.name);
+    const from = entry.valueFrom;
+    variables.set(name, isObject(from) ? referenced(from, name, identity) : withReferences(textOf(entry.value), variables));
   }
   return variables;
 }
@@ -35,10 +35,10 @@ export function withReferences(text: string, variables: Variables): string {
   );
 }
 
-function referenced(from: JsonObject, name: string, identity: PodIdentity): string {
-  const field = textOf(partOf(from, 'fieldRef', 'fieldPath'));
-  const reference = from['configMapKeyRef'];
-  const value = isObject(reference) ? dataOf(reference, identity)[textOf(reference['key'])] : fieldOf(field, identity);
+function referenced(from: EnvVarSource, name: string, identity: PodIdentity): string {
+  const field = textOf(from.fieldRef?.fieldPath);
+  const reference = from.configMapKeyRef;
+  const value = isObject(reference) ? dataOf(reference, identity)[textOf(reference.key)] : fieldOf(field, identity);
   if (value !== undefined) return textOf(value);
   return unknown(`the environment variable ${name}, which comes from ${field === '' ? sourceText(from) : field}`);
 }
@@ -50,14 +50,15 @@ function fieldOf(field: string, { pod, ordinal, namespace, template }: PodIdenti
     'metadata.namespace': namespace,
     "metadata.labels['statefulset.kubernetes.io/pod-name']": pod,
     "metadata.labels['apps.kubernetes.io/pod-index']": ordinal,
-    'spec.serviceAccountName': partOf(template, 'spec', 'serviceAccountName'),
+    'spec.serviceAccountName': template?.spec?.serviceAccountName,
   };
   const [, kind, key = ''] = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(field) ?? [];
-  return known[field] ?? (kind === undefined ? undefined : partOf(template, 'metadata', kind, key));
+  const entries = kind === 'labels' || kind === 'annotations' ? template?.metadata?.[kind] : undefined;
+  return known[field] ?? (isObject(entries) ? entries[key] : undefined);
 }
 
-function dataOf(reference: Json | undefined, { configMaps }: PodIdentity): JsonObject {
-  const data = configMaps.find((each) => partOf(each, 'metadata', 'name') === partOf(reference, 'name'))?.['data'];
+function dataOf(reference: LocalObjectReference | null | undefined, { configMaps }: PodIdentity): JsonObject {
+  const data = configMaps.find((each) => each.metadata?.name === reference?.name)?.data;
   return isObject(data) ? data : {};
 }
 

@@ -2,7 +2,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { usageError, WardenError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { listOf, objectsOf, partOf, textOf } from '../../kubernetes/json.ts';
+import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { command } from '../../util/quote.ts';
 
@@ -76,9 +77,10 @@ export class Kubectl {
   }
 
   /** Leaves out the objects that do not exist. @param what such as `pod/etcd-0`, or a type with a selector */
-  async get(what: readonly string[], signal: AbortSignal): Promise<JsonObject[]> {
+  async get<Kind extends JsonObject = KubernetesObject>(what: readonly string[], signal: AbortSignal): Promise<NoInfer<Kind>[]> {
     const found = what.length === 0 ? {} : await this.json(['get', ...what, '--ignore-not-found'], { signal });
-    return 'items' in found ? listOf(found['items']).filter(isObject) : 'kind' in found ? [found] : [];
+    if ('items' in found) return objectsOf(found['items']) as Kind[];
+    return 'kind' in found ? [found as Kind] : [];
   }
 
   async patch(object: string, patch: JsonObject, signal: AbortSignal, ...flags: readonly string[]): Promise<void> {
@@ -102,6 +104,6 @@ export class Kubectl {
   }
 }
 
-export function nameOf(object: JsonObject | undefined): string {
-  return textOf(partOf(object, 'metadata', 'name'));
+export function nameOf(object: KubernetesObject | undefined): string {
+  return textOf(object?.metadata?.name);
 }

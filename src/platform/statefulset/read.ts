@@ -1,8 +1,8 @@
 /** Reads how a StatefulSet runs etcd: the settings and volumes of each pod. */
 import { basename } from 'node:path/posix';
 import { usageError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap, Container, KubernetesObject, PodSpec, StatefulSet } from '../../kubernetes/objects.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { type Variables, variablesOf, withReferences } from './environment.ts';
 import { imageOf } from './image.ts';
@@ -13,10 +13,10 @@ export interface EtcdStatefulSet {
   /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */
   readonly namespace: string | undefined;
   readonly name: string;
-  readonly object: JsonObject;
-  readonly podSpec: JsonObject;
+  readonly object: StatefulSet;
+  readonly podSpec: PodSpec;
   /** The etcd container. */
-  readonly container: JsonObject;
+  readonly container: Container;
   /** This is 0 after a scale-down. */
   readonly replicas: number;
   readonly firstOrdinal: number;
@@ -24,7 +24,7 @@ export interface EtcdStatefulSet {
   readonly release: string | undefined;
   readonly isBitnami: boolean;
   /** The ConfigMaps of the same namespace that came with the manifest. */
-  readonly configMaps: readonly JsonObject[];
+  readonly configMaps: readonly ConfigMap[];
 }
 
 /** The configuration of one pod. Values can have unknown parts: see {@link unknownIn}. */
@@ -48,8 +48,8 @@ export interface PodVolumeMount {
 }
 
 /** @throws WardenError `usage` unless exactly one StatefulSet runs etcd */
-export function findEtcd(objects: readonly JsonObject[]): EtcdStatefulSet {
-  const sets = objects.filter(({ kind }) => kind === 'StatefulSet');
+export function findEtcd(objects: readonly KubernetesObject[]): EtcdStatefulSet {
+  const sets: StatefulSet[] = objects.filter(({ kind }) => kind === 'StatefulSet');
   const found = sets.flatMap((object) => {
     const container = etcdContainerOf(object);
     return container === undefined ? [] : [{ object, container }];
@@ -68,10 +68,10 @@ export function findEtcd(objects: readonly JsonObject[]): EtcdStatefulSet {
       'pass only the StatefulSet to restore',
     );
   const { object, container } = first;
-  const podSpec = partOf(object, 'spec', 'template', 'spec') as JsonObject;
-  const { replicas } = object['spec'] as JsonObject;
-  const start = partOf(object, 'spec', 'ordinals', 'start');
-  const namespace = textOf(partOf(object, 'metadata', 'namespace')) || undefined;
+  const podSpec = object.spec?.template?.spec ?? {};
+  const replicas = object.spec?.replicas;
+  const start = object.spec?.ordinals?.start;
+  const namespace = textOf(object.metadata?.namespace) || undefined;
   return {
     namespace,
     name: nameOf(object),
@@ -80,11 +80,9 @@ export function findEtcd(objects: readonly JsonObject[]): EtcdStatefulSet {
     container,
     replicas: typeof replicas === 'number' ? replicas : 1,
     firstOrdinal: typeof start === 'number' ? start : 0,
-    release: /^v?(3\.\d+(?:\.\d+)?)(?![\d.])/.exec(imageOf(textOf(container['image'])).tag)?.[1],
-    isBitnami: listOf(container['env']).some((entry) => partOf(entry, 'name') === 'ETCD_ON_K8S'),
-    configMaps: objects.filter(
-      (each) => each['kind'] === 'ConfigMap' && (partOf(each, 'metadata', 'namespace') ?? namespace) === namespace,
-    ),
+    release: /^v?(3\.\d+(?:\.\d+)?)(?![\d.])/.exec(imageOf(textOf(container.image)).tag)?.[1],
+    isBitnami: listOf(container.env).some((entry) => entry?.name === 'ETCD_ON_K8S'),
+    configMaps: objects.filter((each) => each.kind === 'ConfigMap' && (each.metadata?.namespace ?? namespace) === namespace),
   };
 }
 
@@ -97,7 +95,7 @@ export function unitOf({ namespace = '', name }: Pick<EtcdStatefulSet, 'namespac
 export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   const { container, namespace, object, configMaps } = found;
   const name = `${found.name}-${ordinal}`;
-  const variables = variablesOf(container, { pod: name, ordinal, namespace, template: partOf(object, 'spec', 'template'), configMaps });
+  const variables = variablesOf(container, { pod: name, ordinal, namespace, template: object.spec?.template, configMaps });
   const settings = givenSettings(
     etcdArgsOf(container, variables, name),
     [...variables].map(([variable, value]) => `${variable}=${value}`),
@@ -114,19 +112,19 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
 const ETCD_IMAGE = /(?:^|-)etcd(?:-(?:amd64|arm64|ppc64le|s390x))?$/;
 
 /** The etcd image has an entrypoint, so the container often has neither a command nor arguments. */
-function etcdContainerOf(object: JsonObject): JsonObject | undefined {
-  const containers = listOf(partOf(object, 'spec', 'template', 'spec', 'containers')).filter(isObject);
-  const runs = (container: JsonObject): boolean => {
-    const argv = [...listOf(container['command']), ...listOf(container['args'])].map(textOf);
+function etcdContainerOf(object: StatefulSet): Container | undefined {
+  const containers = objectsOf(object.spec?.template?.spec?.containers);
+  const runs = (container: Container): boolean => {
+    const argv = [...listOf(container.command), ...listOf(container.args)].map(textOf);
     if (argv.some((arg) => isEtcd(arg) || /(?:^|[\s/])etcd\s+-/.test(arg))) return true;
-    return ETCD_IMAGE.test(imageOf(textOf(container['image'])).name) && !argv.some((arg) => /etcd-warden|etcdctl|sleep/.test(arg));
+    return ETCD_IMAGE.test(imageOf(textOf(container.image)).name) && !argv.some((arg) => /etcd-warden|etcdctl|sleep/.test(arg));
   };
-  return containers.find((container) => container['name'] === 'etcd' && runs(container)) ?? containers.find(runs);
+  return containers.find((container) => container.name === 'etcd' && runs(container)) ?? containers.find(runs);
 }
 
-function etcdArgsOf(container: JsonObject, variables: Variables, pod: string): readonly string[] {
-  const command = listOf(container['command']).map((arg) => withReferences(textOf(arg), variables));
-  const args = listOf(container['args']).map((arg) => withReferences(textOf(arg), variables));
+function etcdArgsOf(container: Container, variables: Variables, pod: string): readonly string[] {
+  const command = listOf(container.command).map((arg) => withReferences(textOf(arg), variables));
+  const args = listOf(container.args).map((arg) => withReferences(textOf(arg), variables));
   const argv = [...command, ...args];
   const shell = argv.findIndex((arg) => /^(?:ba|da|a|k|z)?sh$/.test(basename(arg)));
   const flag = shell < 0 ? -1 : argv.findIndex((arg, index) => index > shell && /^-[a-z]*c$/i.test(arg));
@@ -137,30 +135,27 @@ function etcdArgsOf(container: JsonObject, variables: Variables, pod: string): r
 }
 
 function mountsOf({ object, podSpec, container }: EtcdStatefulSet, pod: string, variables: Variables): PodVolumeMount[] {
-  const templates = listOf(partOf(object, 'spec', 'volumeClaimTemplates')).map(nameOf);
-  return listOf(container['volumeMounts']).flatMap((mount): PodVolumeMount[] => {
-    if (!isObject(mount)) return [];
-    const volume = textOf(mount['name']);
-    const source = listOf(podSpec['volumes']).find((each) => partOf(each, 'name') === volume);
-    const claimed = templates.includes(volume) ? `${volume}-${pod}` : textOf(partOf(source, 'persistentVolumeClaim', 'claimName'));
-    const subPath = textOf(mount['subPath']) || withReferences(textOf(mount['subPathExpr']), variables);
-    return [
-      {
-        volume,
-        path: textOf(mount['mountPath']).replace(/(?<=.)\/+$/, ''),
-        subPath: subPath || undefined,
-        claim: claimed || undefined,
-        kind: (isObject(source) ? Object.keys(source).find((key) => key !== 'name') : undefined) ?? 'volume',
-      },
-    ];
+  const templates = listOf(object.spec?.volumeClaimTemplates).map(nameOf);
+  return objectsOf(container.volumeMounts).map((mount) => {
+    const volume = textOf(mount.name);
+    const source = objectsOf(podSpec.volumes).find((each) => each.name === volume);
+    const claimed = templates.includes(volume) ? `${volume}-${pod}` : textOf(source?.persistentVolumeClaim?.claimName);
+    const subPath = textOf(mount.subPath) || withReferences(textOf(mount.subPathExpr), variables);
+    return {
+      volume,
+      path: textOf(mount.mountPath).replace(/(?<=.)\/+$/, ''),
+      subPath: subPath || undefined,
+      claim: claimed || undefined,
+      kind: Object.keys(source ?? {}).find((key) => key !== 'name') ?? 'volume',
+    };
   });
 }
 
-function nameOf(object: Json): string {
-  return textOf(partOf(object, 'metadata', 'name'));
+function nameOf(object: KubernetesObject | null): string {
+  return textOf(object?.metadata?.name);
 }
 
-function kindsText(objects: readonly JsonObject[]): string {
+function kindsText(objects: readonly KubernetesObject[]): string {
   return [...new Set(objects.map(({ kind }) => textOf(kind)))].slice(0, 5).join(', ');
 }
 

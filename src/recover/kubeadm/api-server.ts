@@ -1,7 +1,8 @@
 /** Waits for the kube-apiserver of this host, and determines whether the cluster's endpoint reaches it. */
 import { basename } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { partOf, textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { readComponentCommand } from '../../platform/instances/api-server.ts';
 import { commandOf, parsePod, readManifestFiles } from '../../platform/instances/pods.ts';
@@ -172,9 +173,13 @@ export async function checkEndpoint({ root, signal }: HostOptions): Promise<Endp
 
 /** @returns an empty string if there is none, or if the administrator may not read it. The kubeconfig then decides */
 async function fetchControlPlaneEndpoint(connection: Connection, signal: AbortSignal): Promise<string> {
-  const stored = await requestObject(connection, { path: configMapPath('kube-system', 'kubeadm-config') }, signal).catch(() => undefined);
+  const stored: ConfigMap | undefined = await requestObject(
+    connection,
+    { path: configMapPath('kube-system', 'kubeadm-config') },
+    signal,
+  ).catch(() => undefined);
   signal.throwIfAborted();
-  const config = await parseYaml(textOf(partOf(stored ?? {}, 'data', 'ClusterConfiguration')));
+  const config = await parseYaml(textOf(stored?.data?.['ClusterConfiguration']));
   return textOf(partOf((config ?? {}) as JsonObject, 'controlPlaneEndpoint'));
 }
 

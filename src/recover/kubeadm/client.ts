@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { asError, WardenError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { parseYaml } from '../../platform/settings.ts';

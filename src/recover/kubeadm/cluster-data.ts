@@ -5,7 +5,8 @@ import { decodeStored } from '../../kubernetes/decode.ts';
 import type { EncryptionConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { decrypt, prefixOf, startsWith } from '../../kubernetes/encryption/decrypt.ts';
 import { KeyTrial } from '../../kubernetes/encryption/key-trial.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap } from '../../kubernetes/objects.ts';
 import { readHead } from '../../mvcc/head.ts';
 import { keyOf, valueOf } from '../../mvcc/key-value.ts';
 import { openRecords } from '../../mvcc/records.ts';
@@ -61,5 +62,7 @@ function plainOf(key: Buffer, value: Buffer, encryption: EncryptionConfiguration
 
 function fieldOf(value: Buffer, field: string): string {
   const stored = decodeStored(value);
-  return stored === undefined || stored.sealed !== undefined ? '' : textOf(partOf(stored.data, 'data', field));
+  if (stored === undefined || stored.sealed !== undefined) return '';
+  const configMap: ConfigMap = stored.data;
+  return textOf(configMap.data?.[field]);
 }

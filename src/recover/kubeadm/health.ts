@@ -1,7 +1,8 @@
 /** Checks what an operator would after a recovery: the administrator's kubeconfig, the way to a kubelet, and which nodes report. */
 import { hostname } from 'node:os';
 import { asError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { LeaseList } from '../../kubernetes/objects.ts';
 import { readComponentCommand } from '../../platform/instances/api-server.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { command } from '../../util/quote.ts';
@@ -61,12 +62,13 @@ async function probeHealth(
   const local = await readLocalConnection('/', kubeconfig, unit === undefined ? undefined : await readComponentCommand(unit, signal));
   const { manifest, via: _via, ...admin } = local;
   // This comes first, so a kubeconfig of another cluster fails here, and that cluster is never contacted.
-  const leases = listOf((await requestObject(local, { path: LEASES }, signal))?.['items']).filter(isObject);
+  const list: LeaseList | undefined = await requestObject(local, { path: LEASES }, signal);
+  const leases = objectsOf(list?.items);
   const [reporting, silent, works, problems]: [string[], string[], string[], string[]] = [[], [], [], []];
   for (const lease of leases) {
     // A resource version is a revision of etcd, so this needs no clock.
-    const isRenewed = BigInt(textOf(partOf(lease, 'metadata', 'resourceVersion'))) > (revision ?? 0n);
-    (isRenewed ? reporting : silent).push(textOf(partOf(lease, 'metadata', 'name')));
+    const isRenewed = BigInt(textOf(lease.metadata?.resourceVersion)) > (revision ?? 0n);
+    (isRenewed ? reporting : silent).push(textOf(lease.metadata?.name));
   }
   const probe = async (connection: Connection, path: string, good: string, bad: string): Promise<void> => {
     const found = await requestObject(connection, { path }, signal).catch(asError);

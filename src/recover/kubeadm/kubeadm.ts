@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { basename, dirname, join, relative } from 'node:path';
 import { stringify } from 'yaml';
 import { asError } from '../../errors.ts';
-import { textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { refused } from '../../restore-build/errors.ts';

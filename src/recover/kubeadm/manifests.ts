@@ -1,7 +1,7 @@
 /** Adapts the static pod manifests of a control plane to another address and name, and lists the files that they need. */
 import { basename } from 'node:path';
 import { isPair, isScalar, isSeq, parseDocument, visit } from 'yaml';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import { isInputFlag } from '../../platform/instances/flag-files.ts';
 import { commandOf, parsePod, viewOfContainer } from '../../platform/instances/pods.ts';
 import { givenSettings } from '../../platform/settings.ts';
@@ -33,13 +33,13 @@ export async function describePod(manifest: string): Promise<PodFacts> {
     return path === undefined ? [] : [[name, path]];
   });
   return {
-    image: textOf(container['image']),
+    image: textOf(container.image),
     flags,
     inputs: new Map(inputs),
     volumes: volumes
       .map((volume) => ({
-        path: textOf(partOf(volume, 'hostPath', 'path')).replace(/(?<=.)\/+$/, ''),
-        required: /^(?:File|Directory|Socket)$/.test(textOf(partOf(volume, 'hostPath', 'type'))),
+        path: textOf(volume.hostPath?.path).replace(/(?<=.)\/+$/, ''),
+        required: /^(?:File|Directory|Socket)$/.test(textOf(volume.hostPath?.type)),
       }))
       .filter(({ path }) => path !== ''),
   };

@@ -4,7 +4,7 @@ import { BlockList, isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { exists } from '../../platform/instances/files.ts';

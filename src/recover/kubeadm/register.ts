@@ -1,7 +1,8 @@
 /** Completes a rebuilt control plane through its API. Each change is made only if it is still missing. */
 import { parseDocument } from 'yaml';
 import { asError, WardenError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap, Node, NodeList } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { type ApiServerManifest, readLocalConnection } from './api-server.ts';
@@ -59,7 +60,8 @@ export async function publishServer(
   const caField = ['clusters', 0, 'cluster', 'certificate-authority-data'];
   for (const { namespace, name, field } of PUBLISHED) {
     const path = configMapPath(namespace, name);
-    const document = parseDocument(textOf(partOf(await requestObject(connection, { path }, signal), 'data', field)));
+    const configMap: ConfigMap | undefined = await requestObject(connection, { path }, signal);
+    const document = parseDocument(textOf(configMap?.data?.[field]));
     const endpoint = document.get('controlPlaneEndpoint');
     const hasOldEndpoint = typeof endpoint === 'string' && endpointUrlOf(endpoint, connection.manifest.port) === oldServer;
     const hasOldServer = oldServer !== undefined && document.getIn(serverField) === oldServer;
@@ -75,18 +77,22 @@ export async function publishServer(
 /** Follows the old control-plane nodes: where their taint was removed, as on most single nodes, the new one runs workloads too. */
 async function markNode(connection: Connection, { name, criSocket }: RebuildFacts, signal: AbortSignal): Promise<void> {
   const path = `/api/v1/nodes/${encodeURIComponent(name)}`;
-  const node = await requestObject(connection, { path }, signal);
+  const node: Node | undefined = await requestObject(connection, { path }, signal);
   if (node === undefined) throw new Error('the kubelet has not created the Node');
-  const hasLabel = (each: JsonObject, label: string): boolean => partOf(each, 'metadata', 'labels', label) !== undefined;
-  const taintsOf = (each: JsonObject): JsonObject[] => listOf(partOf(each, 'spec', 'taints')).filter(isObject);
-  const isTainted = (each: JsonObject): boolean => taintsOf(each).some(({ key }) => key === ROLE);
+  const hasLabel = (each: Node, label: string): boolean => each.metadata?.labels?.[label] !== undefined;
+  const taintsOf = (each: Node): JsonObject[] => objectsOf(each.spec?.taints);
+  const isTainted = (each: Node): boolean => taintsOf(each).some(({ key }) => key === ROLE);
   if (hasLabel(node, ROLE)) return;
-  const list = await requestObject(connection, { path: `/api/v1/nodes?labelSelector=${encodeURIComponent(ROLE)}` }, signal);
-  const old = listOf(list?.['items']).filter(isObject);
+  const list: NodeList | undefined = await requestObject(
+    connection,
+    { path: `/api/v1/nodes?labelSelector=${encodeURIComponent(ROLE)}` },
+    signal,
+  );
+  const old = objectsOf(list?.items);
   const patch = {
     metadata: {
       // The list of taints is replaced as a whole, so a concurrent change must fail the request.
-      resourceVersion: partOf(node, 'metadata', 'resourceVersion'),
+      resourceVersion: node.metadata?.resourceVersion,
       labels: { [ROLE]: '', ...(old.every((each) => hasLabel(each, NO_LOAD_BALANCERS)) && { [NO_LOAD_BALANCERS]: '' }) },
       ...(criSocket !== undefined && { annotations: { 'kubeadm.alpha.kubernetes.io/cri-socket': criSocket } }),
     },

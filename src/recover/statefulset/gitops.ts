@@ -1,11 +1,20 @@
 /** Pauses and resumes the Argo CD Application or the Flux objects that would start the pods again. */
 import { WardenError } from '../../errors.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { Json } from '../../kubernetes/types.ts';
+import { objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { KubernetesObject, Unchecked } from '../../kubernetes/objects.ts';
 import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore-plan/statefulset/gitops.ts';
 import { wait } from '../../util/waiting.ts';
+
+/** The fields that we read from the custom resources of Flux (`spec`) and Argo CD (`status`). */
+type GitOpsObject = KubernetesObject & Unchecked<{ spec: { suspend: boolean }; status: { resources: ManagedResource[] } }>;
+
+interface ManagedResource {
+  readonly kind: string;
+  readonly name: string;
+  readonly namespace: string;
+}
 
 /** An ApplicationSet resets the annotations of its Applications within this time. */
 const REVERT_MS = 5_000;
@@ -28,13 +37,13 @@ export async function findGitOps(kubectl: Kubectl, set: EtcdStatefulSet, signal:
     if (found !== undefined) pausable.push(found);
     else warnings.push(`${labelOf(each)} manages the StatefulSet, but cannot be read in this context: pause it first`);
   }
-  const instance = textOf(partOf(set.object, 'metadata', 'labels', INSTANCE_LABEL));
+  const instance = textOf(set.object.metadata?.labels?.[INSTANCE_LABEL]);
   if (marked.length > 0 || instance === '') return { pausable, warnings };
 
   const application = await findApplication(kubectl, set, instance, signal);
   if (application !== undefined) return { pausable: [application], warnings };
   // Argo CD only renders a chart, so it does not add this annotation.
-  const isInstalledByHelm = partOf(set.object, 'metadata', 'annotations', 'meta.helm.sh/release-name') !== undefined;
+  const isInstalledByHelm = set.object.metadata?.annotations?.['meta.helm.sh/release-name'] !== undefined;
   if (!isInstalledByHelm)
     warnings.push(
       `the label ${INSTANCE_LABEL} may be that of Argo CD, but this context shows no Application ${instance}: if there is one, pause it first`,
@@ -51,14 +60,12 @@ async function locate(kubectl: Kubectl, set: EtcdStatefulSet, marked: GitOps, si
 /** Finds the Application of this name that lists the StatefulSet, in any namespace. @param instance `NAME` or `NAMESPACE_NAME` */
 async function findApplication(kubectl: Kubectl, set: EtcdStatefulSet, instance: string, signal: AbortSignal): Promise<GitOps | undefined> {
   const selector = `--field-selector=metadata.name=${instance.split('_').at(-1)}`;
-  const applications = await kubectl.get(['applications.argoproj.io', '--all-namespaces', selector], signal).catch(() => []);
+  const applications = await kubectl.get<GitOpsObject>(['applications.argoproj.io', '--all-namespaces', selector], signal).catch(() => []);
   signal.throwIfAborted();
-  const isThisSet = (resource: Json): boolean =>
-    partOf(resource, 'kind') === 'StatefulSet' &&
-    partOf(resource, 'name') === set.name &&
-    partOf(resource, 'namespace') === kubectl.namespace;
-  const found = applications.find((each) => listOf(partOf(each, 'status', 'resources')).some(isThisSet));
-  return found && argoOf(textOf(partOf(found, 'metadata', 'namespace')), nameOf(found));
+  const isThisSet = (resource: Unchecked<ManagedResource>): boolean =>
+    resource.kind === 'StatefulSet' && resource.name === set.name && resource.namespace === kubectl.namespace;
+  const found = applications.find((each) => objectsOf(each.status?.resources).some(isThisSet));
+  return found && argoOf(textOf(found.metadata?.namespace), nameOf(found));
 }
 
 /** @throws WardenError if the API server would reject a pause */
@@ -79,9 +86,9 @@ function objectOf({ context }: Kubectl, { target }: GitOps): [Kubectl, string] {
 /** @returns undefined if this cluster has no such object. Argo CD often runs in another one */
 export async function isPaused(kubectl: Kubectl, gitOps: GitOps, signal: AbortSignal): Promise<boolean | undefined> {
   const [there, object] = objectOf(kubectl, gitOps);
-  const [found] = await there.get([object], signal).catch(() => []);
+  const [found] = await there.get<GitOpsObject>([object], signal).catch(() => []);
   signal.throwIfAborted();
-  return found && (partOf(found, 'spec', 'suspend') === true || partOf(found, 'metadata', 'annotations', SKIP_RECONCILE) === 'true');
+  return found && (found.spec?.suspend === true || found.metadata?.annotations?.[SKIP_RECONCILE] === 'true');
 }
 
 /** With `isTrial`, it shows whether the API server would accept the change. */

@@ -1,5 +1,6 @@
 /** Builds the manifest of a helper pod from that of a restore Job, so it has the same identity, stores and keys. Pure. */
-import { isObject, listOf, partOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, objectsOf } from '../../kubernetes/json.ts';
+import type { NodeAffinity, ObjectMeta, PodSpec } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { jobOf } from '../../restore-plan/statefulset/job-manifest.ts';
 import { etcdAccessOf } from '../../restore-plan/statefulset/jobs.ts';
@@ -79,8 +80,11 @@ export function runsAsImageUser({ set, owner }: HelperInput): boolean {
   return owner === undefined && securitySettingOf(set, 'runAsUser') === undefined;
 }
 
-function securitySettingOf({ container, podSpec }: HelperInput['set'], name: string): Json | undefined {
-  return partOf(container, 'securityContext', name) ?? partOf(podSpec, 'securityContext', name);
+function securitySettingOf(
+  { container, podSpec }: HelperInput['set'],
+  name: 'runAsUser' | 'runAsGroup' | 'runAsNonRoot',
+): Json | undefined {
+  return container.securityContext?.[name] ?? podSpec.securityContext?.[name];
 }
 
 /** Returns the user of a helper pod while that of etcd's image is unknown. The official images run as root. */
@@ -92,19 +96,19 @@ export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonOb
   const { set } = input;
   const { name, member, node, image } = parts;
   const { metadata, spec } = jobTemplateOf(input, parts);
-  const ofJob = listOf(spec['containers'])[0] as JsonObject;
+  const [ofJob = {}] = objectsOf(spec.containers);
   const mount = { name: 'recover', mountPath: HELPER_DIRECTORY };
-  const resources = { ...(ofJob['resources'] as JsonObject), ...(!parts.reservesResources && { requests: { cpu: '0', memory: '0' } }) };
+  const resources = { ...ofJob.resources, ...(!parts.reservesResources && { requests: { cpu: '0', memory: '0' } }) };
   const inEtcdImage = {
-    image: set.container['image'] ?? null,
-    imagePullPolicy: set.container['imagePullPolicy'] ?? null,
-    securityContext: (runsAsImageUser(input) ? set.container : ofJob)['securityContext'] ?? null,
+    image: set.container.image ?? null,
+    imagePullPolicy: set.container.imagePullPolicy ?? null,
+    securityContext: (runsAsImageUser(input) ? set.container : ofJob).securityContext ?? null,
     resources,
   };
   const inOtherImage = {
     image: image.name,
-    imagePullPolicy: image.kind === 'own' ? (ofJob['imagePullPolicy'] ?? null) : 'IfNotPresent',
-    securityContext: ofJob['securityContext'] ?? null,
+    imagePullPolicy: image.kind === 'own' ? (ofJob.imagePullPolicy ?? null) : 'IfNotPresent',
+    securityContext: ofJob.securityContext ?? null,
     resources,
   };
   const tools = image.kind === 'own' ? FROM_BUSYBOX : FROM_BASE_IMAGE;
@@ -115,11 +119,11 @@ export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonOb
   const container = {
     ...ofJob,
     ...(image.kind === 'etcd' ? inEtcdImage : inOtherImage),
-    env: [...listOf(ofJob['env']), { name: HELPER_VARIABLE, value: '1' }],
-    volumeMounts: [...listOf(ofJob['volumeMounts']), mount],
+    env: [...listOf(ofJob.env), { name: HELPER_VARIABLE, value: '1' }],
+    volumeMounts: [...listOf(ofJob.volumeMounts), mount],
   };
-  const labels = { ...(metadata['labels'] as JsonObject), [HELPER_LABEL]: set.name, ...(member && { [VOLUME_LABEL]: set.name }) };
-  const pullSecrets = [spec, set.podSpec].flatMap((each) => listOf(each['imagePullSecrets']));
+  const labels = { ...metadata.labels, [HELPER_LABEL]: set.name, ...(member && { [VOLUME_LABEL]: set.name }) };
+  const pullSecrets = [spec, set.podSpec].flatMap((each) => listOf(each.imagePullSecrets));
   return {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -129,16 +133,16 @@ export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonOb
       ...(node === undefined ? placementOf(input, parts) : { nodeName: node }),
       // With etcd's priority, even a dry run could evict other pods.
       priorityClassName: null,
-      imagePullSecrets: [...new Map(pullSecrets.map((each) => [partOf(each, 'name'), each])).values()],
+      imagePullSecrets: [...new Map(pullSecrets.map((each) => [each?.name, each])).values()],
       terminationGracePeriodSeconds: 1,
       ...(member !== undefined && image.kind !== 'etcd' && { initContainers }),
       containers: [container],
-      volumes: [...listOf(spec['volumes']), { name: mount.name, emptyDir: {} }],
+      volumes: [...listOf(spec.volumes), { name: mount.name, emptyDir: {} }],
     },
   };
 }
 
-function jobTemplateOf(input: HelperInput, { name, member, image }: HelperParts): Record<'metadata' | 'spec', JsonObject> {
+function jobTemplateOf(input: HelperInput, { name, member, image }: HelperParts): { metadata: ObjectMeta; spec: PodSpec } {
   const { paths, password } = etcdAccessOf(input);
   const applet = image.kind === 'own' ? [BUSYBOX] : [];
   const sleep = [...applet, 'sleep', LIFETIME_SECONDS].join(' ');
@@ -147,7 +151,8 @@ function jobTemplateOf(input: HelperInput, { name, member, image }: HelperParts)
   const assumed = image.kind === 'etcd' ? NON_ROOT : assumedOwnerOf(input);
   const owner = runsAsImageUser(input) ? assumed : input.owner;
   const job = jobOf({ ...input, owner, image: image.name }, { name, args: [], command, member, reads: true, retries: 0, paths, password });
-  return partOf(job, 'spec', 'template') as Record<'metadata' | 'spec', JsonObject>;
+  const template = job.spec?.template;
+  return { metadata: template?.metadata ?? {}, spec: template?.spec ?? {} };
 }
 
 /** Without the binary, the screen says that the end of a raft log is lost. */
@@ -157,18 +162,18 @@ function copyEtcdCommandOf({ sh, cp }: LentTools): string[] {
 }
 
 /** It is only preferred: a pod on another node reports the cause, but one that is never scheduled would look like a lost volume. */
-function withArchitecture(nodeAffinity: Json, architecture: string | undefined): Json {
+function withArchitecture(nodeAffinity: NodeAffinity | null, architecture: string | undefined): Json {
   if (architecture === undefined) return nodeAffinity;
   const field = 'preferredDuringSchedulingIgnoredDuringExecution';
   const preference = { matchExpressions: [{ key: 'kubernetes.io/arch', operator: 'In', values: [architecture] }] };
-  const terms = [...listOf(partOf(nodeAffinity, field)), { weight: 100, preference }];
+  const terms = [...listOf(nodeAffinity?.[field]), { weight: 100, preference }];
   return { ...(isObject(nodeAffinity) && nodeAffinity), [field]: terms };
 }
 
 /** A new volume is created where its first pod runs. The helpers therefore spread as the etcd pods would. */
 function placementOf({ set }: HelperInput, { member, architecture }: HelperParts): JsonObject {
   const { nodeSelector = null, affinity, topologySpreadConstraints } = set.podSpec;
-  const nodeAffinity = withArchitecture(partOf(affinity, 'nodeAffinity') ?? null, architecture);
+  const nodeAffinity = withArchitecture(affinity?.nodeAffinity ?? null, architecture);
   if (member === undefined) return { nodeSelector, affinity: { nodeAffinity } };
   const amongHelpers = (value: Json | undefined = null): Json => {
     if (Array.isArray(value)) return listOf(value).map(amongHelpers);
@@ -178,7 +183,7 @@ function placementOf({ set }: HelperInput, { member, architecture }: HelperParts
   };
   return {
     nodeSelector,
-    affinity: { nodeAffinity, podAntiAffinity: amongHelpers(partOf(affinity, 'podAntiAffinity')) },
+    affinity: { nodeAffinity, podAntiAffinity: amongHelpers(affinity?.podAntiAffinity) },
     topologySpreadConstraints: amongHelpers(topologySpreadConstraints),
   };
 }

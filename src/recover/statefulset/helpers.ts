@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import { databaseOf } from '../../local-data/hold-link.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { refused } from '../../restore-build/errors.ts';
@@ -282,7 +282,7 @@ export class Helpers {
 function imagesOf({ images, input: { set, warden } }: HelperSettings): HelperImage[] {
   if (images.own !== undefined) return [{ kind: 'own', name: images.own }];
   const installed: HelperImage[] = warden === undefined ? [] : [{ kind: 'own', name: warden.image }];
-  return [...installed, { kind: 'etcd', name: textOf(set.container['image']) }, { kind: 'base', name: images.base ?? DEFAULT_BASE_IMAGE }];
+  return [...installed, { kind: 'etcd', name: textOf(set.container.image) }, { kind: 'base', name: images.base ?? DEFAULT_BASE_IMAGE }];
 }
 
 function newNameFor(owner: string): string {

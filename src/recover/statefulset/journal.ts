@@ -7,7 +7,8 @@ import { hostname } from 'node:os';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
+import type { ConfigMap } from '../../kubernetes/objects.ts';
 import type { Json } from '../../kubernetes/types.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
@@ -170,8 +171,8 @@ export class JournalStore {
   }
 
   async #get(): Promise<Record<'holder' | 'renewed' | 'journal' | 'retired', string> | undefined> {
-    const [found] = await this.#kubectl.get([this.object], this.signal);
-    const field = (name: string): string => textOf(partOf(found, 'data', name));
+    const [found] = await this.#kubectl.get<ConfigMap>([this.object], this.signal);
+    const field = (name: string): string => textOf(found?.data?.[name]);
     return found && { holder: field('holder'), renewed: field('renewed'), journal: field('journal'), retired: field('retired') };
   }
 }

@@ -1,6 +1,6 @@
 /** Gathers the facts that the decision requests about a StatefulSet, until it has a plan. Changes nothing but helper pods. */
 import { WardenError } from '../../errors.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import { refused } from '../../restore-build/errors.ts';
 import { decide } from '../decide/decide.ts';
 import { isDeclared } from '../decide/members.ts';
@@ -104,8 +104,8 @@ async function readVolume({ helpers }: Session, { volume, member, node }: PodSta
 }
 
 async function refuseOwnApiServer({ kubectl, set, helpers }: Session): Promise<void> {
-  const uid = textOf(partOf(set.object, 'metadata', 'uid'));
-  const resourceVersion = textOf(partOf(set.object, 'metadata', 'resourceVersion'));
+  const uid = textOf(set.object.metadata?.uid);
+  const resourceVersion = textOf(set.object.metadata?.resourceVersion);
   const path = `${kubectl.namespace}/${set.name}`;
   if (await helpers.run(await helpers.spare(), 'backsApiServer', { path, uid, resourceVersion }))
     throw refused(

@@ -2,8 +2,8 @@
 import { stripVTControlCharacters } from 'node:util';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
 import { START_REMEDIES } from '../../etcd/log/remedies.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { ContainerStatus, KubernetesObject, Node, PersistentVolumeClaim, Pod } from '../../kubernetes/objects.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { PodMember } from '../../restore-plan/statefulset/types.ts';
@@ -16,12 +16,12 @@ export interface PodState {
   /** The PVC of the data directory. */
   readonly claim: string;
   /** All its PVCs that exist. */
-  readonly claims: readonly JsonObject[];
-  readonly pod: JsonObject | undefined;
+  readonly claims: readonly PersistentVolumeClaim[];
+  readonly pod: Pod | undefined;
   /** Undefined unless the pod is scheduled. */
   readonly node: string | undefined;
   /** The status of its etcd container. */
-  readonly container: Json | undefined;
+  readonly container: ContainerStatus | undefined;
   /** Set if it is clear without a helper pod. */
   readonly volume: Volume | undefined;
 }
@@ -51,9 +51,9 @@ export async function readPodStates(
 ): Promise<PodState[]> {
   const names = members.flatMap(({ pod, mounts }) => [`pod/${pod.name}`, ...mounts.map(({ claim }) => `pvc/${claim}`)]);
   const objects = await kubectl.get(names, signal);
-  const find = (kind: string, name: string | undefined): JsonObject | undefined =>
-    objects.find((each) => each['kind'] === kind && nameOf(each) === name);
-  const nodeOf = (pod: JsonObject | undefined): string | undefined => textOf(partOf(pod, 'spec', 'nodeName')) || undefined;
+  const find = (kind: string, name: string | undefined): KubernetesObject | undefined =>
+    objects.find((each) => each.kind === kind && nameOf(each) === name);
+  const nodeOf = (pod: Pod | undefined): string | undefined => textOf(pod?.spec?.nodeName) || undefined;
   // Without this permission, a helper pod that does not start shows an unreachable node too, only later.
   const nodes = await kubectl
     .get(
@@ -63,10 +63,12 @@ export async function readPodStates(
     .catch(() => []);
   return members.map((member) => {
     const pod = find('Pod', member.pod.name);
-    const claims = member.mounts.map(({ claim }) => find('PersistentVolumeClaim', claim)).filter((claim) => claim !== undefined);
+    const claims: PersistentVolumeClaim[] = member.mounts
+      .map(({ claim }) => find('PersistentVolumeClaim', claim))
+      .filter((claim) => claim !== undefined);
     const node = nodeOf(pod);
     const container = containerOf(pod, set);
-    const bound = claims.filter((claim) => partOf(claim, 'spec', 'volumeName') !== undefined).length;
+    const bound = claims.filter((claim) => claim.spec?.volumeName !== undefined).length;
     const isPartial = bound > 0 && bound < member.mounts.length;
     const itsNode = nodes.find((each) => nameOf(each) === node);
     const reason = isPartial ? 'only one of the two PVCs of its pod has a volume' : findObstacle(claims, itsNode, node);
@@ -75,36 +77,32 @@ export async function readPodStates(
   });
 }
 
-function findObstacle(claims: readonly JsonObject[], node: JsonObject | undefined, nodeName: string | undefined): string | undefined {
+function findObstacle(claims: readonly PersistentVolumeClaim[], node: Node | undefined, nodeName: string | undefined): string | undefined {
   if (node !== undefined && conditionOf(node, 'Ready') !== 'True') return `its node ${nodeName} is not ready`;
-  if (claims.some((claim) => partOf(claim, 'metadata', 'deletionTimestamp') !== undefined)) return 'it is being deleted';
-  if (claims.some((claim) => partOf(claim, 'status', 'phase') === 'Lost')) return 'its PersistentVolume is gone';
-  const isExclusive = claims.some((claim) => listOf(partOf(claim, 'spec', 'accessModes')).includes('ReadWriteOncePod'));
+  if (claims.some((claim) => claim.metadata?.deletionTimestamp !== undefined)) return 'it is being deleted';
+  if (claims.some((claim) => claim.status?.phase === 'Lost')) return 'its PersistentVolume is gone';
+  const isExclusive = claims.some((claim) => listOf(claim.spec?.accessModes).includes('ReadWriteOncePod'));
   return isExclusive && nodeName !== undefined ? 'it is ReadWriteOncePod, and its etcd pod has it' : undefined;
 }
 
-export function conditionOf(object: JsonObject | undefined, type: string, field = 'status'): string {
-  return textOf(
-    partOf(
-      listOf(partOf(object, 'status', 'conditions')).find((each) => partOf(each, 'type') === type),
-      field,
-    ),
-  );
+export function conditionOf(object: Pod | Node | undefined, type: string, field: 'status' | 'message' = 'status'): string {
+  const condition = objectsOf(object?.status?.conditions).find((each) => each.type === type);
+  return textOf(condition?.[field]);
 }
 
 export function isRunning({ container }: Pick<PodState, 'container'>): boolean {
-  return partOf(container, 'state', 'running') !== undefined;
+  return container?.state?.running !== undefined;
 }
 
 export function isReady(state: Pick<PodState, 'container'>): boolean {
-  return isRunning(state) && partOf(state.container, 'ready') === true;
+  return isRunning(state) && state.container?.ready === true;
 }
 
 /** Returns what `kubectl get pods` would show, such as `CrashLoopBackOff`. */
 export function statusOf({ pod, container }: Pick<PodState, 'pod' | 'container'>): string {
   if (pod === undefined) return 'no pod';
   if (isRunning({ container })) return isReady({ container }) ? 'running' : 'running, not ready';
-  return textOf(partOf(container, 'state', 'waiting', 'reason') ?? partOf(container, 'state', 'terminated', 'reason')) || 'Pending';
+  return textOf(container?.state?.waiting?.reason ?? container?.state?.terminated?.reason) || 'Pending';
 }
 
 /** Finds a fault that keeps the pod down whatever its data is. */
@@ -113,7 +111,7 @@ export async function diagnosePod(kubectl: Kubectl, state: PodState, signal: Abo
   const { name } = member.pod;
   if (pod === undefined || isRunning(state)) return { fault: undefined };
   const status = statusOf(state);
-  const hasExited = status === 'CrashLoopBackOff' || partOf(container, 'state', 'terminated') !== undefined;
+  const hasExited = status === 'CrashLoopBackOff' || container?.state?.terminated !== undefined;
   if (!hasExited) {
     const fix = `wait, or see why with \`${kubectl.line('describe', 'pod', name)}\``;
     return { fault: { message: `its pod has not started (${status})`, fix } };
@@ -126,12 +124,12 @@ export async function diagnosePod(kubectl: Kubectl, state: PodState, signal: Abo
 export async function readLastExit(
   kubectl: Kubectl,
   pod: string,
-  container: Json | undefined,
+  container: ContainerStatus | undefined,
   signal: AbortSignal,
 ): Promise<{ readonly message: string; readonly fix?: string }> {
-  if (['state', 'lastState'].some((field) => partOf(container, field, 'terminated', 'reason') === 'OOMKilled'))
+  if ([container?.state, container?.lastState].some((run) => run?.terminated?.reason === 'OOMKilled'))
     return { message: 'its etcd is killed for memory', fix: 'raise the memory limit of the container' };
-  const log = await kubectl.run(['logs', pod, '-c', textOf(partOf(container, 'name')), '--tail=200'], { signal }).catch(() => '');
+  const log = await kubectl.run(['logs', pod, '-c', textOf(container?.name), '--tail=200'], { signal }).catch(() => '');
   const lines = log.trim().split('\n');
   const { exit } = lastRunOf(lines);
   if (exit === undefined) {
@@ -146,13 +144,13 @@ export async function readLastExit(
 }
 
 /** Returns the status of the etcd container. */
-export function containerOf(pod: JsonObject | undefined, set: EtcdStatefulSet): Json | undefined {
-  return listOf(partOf(pod, 'status', 'containerStatuses')).find((each) => partOf(each, 'name') === set.container['name']);
+export function containerOf(pod: Pod | undefined, set: EtcdStatefulSet): ContainerStatus | undefined {
+  return objectsOf(pod?.status?.containerStatuses).find((each) => each.name === set.container.name);
 }
 
 /** @returns why the kubelet cannot create the container with this status */
-export function findStartError(container: Json | undefined): string | undefined {
-  const reason = textOf(partOf(container, 'state', 'waiting', 'reason'));
+export function findStartError(container: ContainerStatus | undefined): string | undefined {
+  const reason = textOf(container?.state?.waiting?.reason);
   if (!START_ERRORS.has(reason)) return undefined;
-  return textOf(partOf(container, 'state', 'waiting', 'message')) || reason;
+  return textOf(container?.state?.waiting?.message) || reason;
 }

@@ -1,7 +1,7 @@
 /** Stops and starts the pods of a StatefulSet, and gives members new PVCs. Every call can be repeated. */
 import { WardenError } from '../../errors.ts';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
+import { isObject, listOf, textOf } from '../../kubernetes/json.ts';
+import type { PersistentVolumeClaim, Pod, StatefulSet } from '../../kubernetes/objects.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import { refused } from '../../restore-build/errors.ts';
@@ -24,7 +24,7 @@ export async function scale(kubectl: Kubectl, set: EtcdStatefulSet, replicas: nu
   await kubectl.patch(`statefulset/${set.name}`, { spec: { replicas } }, signal);
 }
 
-export async function listPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<JsonObject[]> {
+export async function listPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<Pod[]> {
   return kubectl.get(
     members.map(({ pod }) => `pod/${pod.name}`),
     signal,
@@ -41,19 +41,19 @@ interface Stop {
 /** Returns when no pod is left. */
 export async function stopPods(kubectl: Kubectl, set: EtcdStatefulSet, stop: Stop, signal: AbortSignal): Promise<void> {
   const { all, lost, timeoutMs = STOP_TIMEOUT_MS } = stop;
-  const remove = async (pods: readonly JsonObject[], ...flags: readonly string[]): Promise<void> => {
+  const remove = async (pods: readonly Pod[], ...flags: readonly string[]): Promise<void> => {
     if (pods.length > 0)
       await kubectl.run(['delete', 'pod', ...pods.map(nameOf), '--ignore-not-found', '--wait=false', ...flags], { signal });
   };
-  const isLost = (pod: JsonObject): boolean => lost.some((member) => member.pod.name === nameOf(pod));
+  const isLost = (pod: Pod): boolean => lost.some((member) => member.pod.name === nameOf(pod));
   await scale(kubectl, set, 0, signal);
-  let left: JsonObject[] = [];
+  let left: Pod[] = [];
   // Each round deletes again, because a controller that has not seen the new size yet creates the pod again.
   const isStopped = async (): Promise<boolean> => {
     await requireScaledDown(kubectl, set, signal);
     left = await listPods(kubectl, all, signal);
     // With OrderedReady, the controller deletes no pod while an earlier one is not ready.
-    await remove(left.filter((pod) => partOf(pod, 'metadata', 'deletionTimestamp') === undefined));
+    await remove(left.filter((pod) => pod.metadata?.deletionTimestamp === undefined));
     await remove(left.filter(isLost), '--force');
     return left.length === 0;
   };
@@ -64,8 +64,8 @@ export async function stopPods(kubectl: Kubectl, set: EtcdStatefulSet, stop: Sto
 }
 
 export async function requireScaledDown(kubectl: Kubectl, { name }: EtcdStatefulSet, signal: AbortSignal): Promise<void> {
-  const [object] = await kubectl.get([`statefulset/${name}`], signal);
-  if (partOf(object, 'spec', 'replicas') === 0) return;
+  const [object] = await kubectl.get<StatefulSet>([`statefulset/${name}`], signal);
+  if (object?.spec?.replicas === 0) return;
   throw new WardenError('surprise', `something has scaled the StatefulSet ${name} up again`, {
     hint: 'pause the tool that manages it, such as Argo CD in another cluster',
   });
@@ -80,8 +80,8 @@ export async function recreatePod(kubectl: Kubectl, { pod }: PodMember, signal: 
  * Keeps the volumes of these PVCs when the PVCs go. One that is being deleted already goes with its pod.
  * @returns the PersistentVolumes
  */
-export async function retainVolumes(kubectl: Kubectl, claims: readonly JsonObject[], signal: AbortSignal): Promise<string[]> {
-  const bound = claims.flatMap((claim) => textOf(partOf(claim, 'spec', 'volumeName')) || []);
+export async function retainVolumes(kubectl: Kubectl, claims: readonly PersistentVolumeClaim[], signal: AbortSignal): Promise<string[]> {
+  const bound = claims.flatMap((claim) => textOf(claim.spec?.volumeName) || []);
   const names = (
     await kubectl.get(
       bound.map((name) => `pv/${name}`),
@@ -95,20 +95,17 @@ export async function retainVolumes(kubectl: Kubectl, claims: readonly JsonObjec
 /** Deletes the PVCs of a lost member. Call {@link retainVolumes} first. */
 export async function releaseClaims(
   kubectl: Kubectl,
-  { member, claims }: { readonly member: PodMember; readonly claims: readonly JsonObject[] },
+  { member, claims }: { readonly member: PodMember; readonly claims: readonly PersistentVolumeClaim[] },
   signal: AbortSignal,
 ): Promise<void> {
   for (const claim of claims) {
     const object = `pvc/${nameOf(claim)}`;
-    const isGone = async (): Promise<boolean> =>
-      partOf((await kubectl.get([object], signal))[0], 'metadata', 'uid') !== partOf(claim, 'metadata', 'uid');
+    const isGone = async (): Promise<boolean> => (await kubectl.get([object], signal))[0]?.metadata?.uid !== claim.metadata?.uid;
     if (await isGone()) continue;
     await kubectl.run(['delete', object, '--wait=false'], { signal });
     // Every scheduled pod that names a PVC keeps it, also a helper that never started.
-    for (const pod of await kubectl.get(['pods'], signal)) {
-      const uses = listOf(partOf(pod, 'spec', 'volumes')).some(
-        (each) => partOf(each, 'persistentVolumeClaim', 'claimName') === nameOf(claim),
-      );
+    for (const pod of await kubectl.get<Pod>(['pods'], signal)) {
+      const uses = listOf(pod.spec?.volumes).some((each) => each?.persistentVolumeClaim?.claimName === nameOf(claim));
       const isOurs = nameOf(pod) === member.pod.name || nameOf(pod).startsWith(`${member.pod.name}-recover-`);
       if (uses && isOurs) await kubectl.run(['delete', 'pod', nameOf(pod), '--force', '--ignore-not-found', '--wait=false'], { signal });
     }
@@ -118,13 +115,13 @@ export async function releaseClaims(
 }
 
 /** Returns the PVCs that the StatefulSet would create for a member. @throws WardenError `refused` if it has no template for one */
-export function claimsOf({ object }: EtcdStatefulSet, { mounts, pod }: PodMember): JsonObject[] {
+export function claimsOf({ object }: EtcdStatefulSet, { mounts, pod }: PodMember): PersistentVolumeClaim[] {
   return mounts.map(({ volume, claim }) => {
-    const template = listOf(partOf(object, 'spec', 'volumeClaimTemplates')).find((each) => partOf(each, 'metadata', 'name') === volume);
+    const template = listOf(object.spec?.volumeClaimTemplates).find((each) => each?.metadata?.name === volume);
     if (!isObject(template)) throw refused(`${pod.name} needs a new PVC ${claim}, and the StatefulSet has no template for it`, 'create it');
-    const own = partOf(template, 'metadata') as JsonObject;
-    const labels = { ...(own['labels'] as JsonObject), ...(partOf(object, 'spec', 'selector', 'matchLabels') as JsonObject) };
-    return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { ...own, name: claim!, labels }, spec: template['spec']! };
+    const own = template.metadata;
+    const labels = { ...own?.labels, ...object.spec?.selector?.matchLabels };
+    return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { ...own, name: claim!, labels }, spec: template.spec! };
   });
 }
 

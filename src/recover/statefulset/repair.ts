@@ -1,6 +1,5 @@
 /** Replaces the member of one pod, in a cluster that has a quorum. As on a host, the cluster keeps the progress. */
 import { errorDetails, WardenError } from '../../errors.ts';
-import { partOf } from '../../kubernetes/manifest-draft.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
@@ -70,7 +69,7 @@ async function replace(session: Session, pod: ExaminedPod, pods: readonly Examin
 
   await helpers.close([pod]);
   // A new pod has no restart backoff. But the hook of some charts would remove the new member.
-  if (partOf(set.container, 'lifecycle', 'preStop') === undefined) await recreatePod(kubectl, pod.member, signal);
+  if (set.container.lifecycle?.preStop === undefined) await recreatePod(kubectl, pod.member, signal);
   const spare = await helpers.spare(pod.member);
   const rest = await whileStarting(session, [pod.member], (watched) => helpers.run(spare, 'finishReplace', loss, watched));
   return { steps: [...started.steps, ...rest.steps], warnings: rest.warnings, setAside };

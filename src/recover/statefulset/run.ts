@@ -1,6 +1,6 @@
 /** Prepares a rebuild, a resume or an undo for its screen, and runs it once it is confirmed. */
 import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import { stampOf } from '../../local-data/moved-away.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
@@ -85,7 +85,7 @@ async function checkSpace(session: Session, plan: SetRebuild, findings: Findings
 async function checkStop({ kubectl, set, gitOps, signal }: Session, { touched }: SetChange): Promise<string[]> {
   if (touched.length === 0) return [];
   await checkPausing(kubectl, gitOps.pausable, signal);
-  const removesMembers = set.isBitnami && partOf(set.container, 'lifecycle', 'preStop') !== undefined;
+  const removesMembers = set.isBitnami && set.container.lifecycle?.preStop !== undefined;
   return [...gitOps.warnings, ...(removesMembers ? [PRE_STOP_WARNING] : [])];
 }
 
@@ -99,7 +99,7 @@ function newJournal(session: Session, plan: SetRebuild, findings: Findings): Pod
     schema: JOURNAL_SCHEMA,
     mode: 'rebuild',
     stamp: stampOf(now()),
-    uid: textOf(partOf(set.object, 'metadata', 'uid')),
+    uid: textOf(set.object.metadata?.uid),
     state: 'running',
     done: [],
     cluster,

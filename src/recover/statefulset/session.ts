@@ -1,7 +1,7 @@
 /** Opens a StatefulSet for `recover`: checks it and the permissions, takes the lock, and cleans up afterwards. */
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import { type EtcdStatefulSet, findEtcd } from '../../platform/statefulset/read.ts';
@@ -86,14 +86,14 @@ export async function withSession<T>(request: SessionRequest, context: Context, 
 async function readSession(request: SessionRequest, kubectl: Kubectl, store: JournalStore, context: Context): Promise<Session> {
   const { name, timeoutMs, width } = request;
   const { set, objects } = await readObjects(kubectl, name, context.signal);
-  const uid = textOf(partOf(set.object, 'metadata', 'uid'));
+  const uid = textOf(set.object.metadata?.uid);
   const [{ journal, retired }, gitOps] = await Promise.all([store.read(uid), findGitOps(kubectl, set, context.signal)]);
   const settings = await request.readSettings({
     set,
     warden: findWardenContainer(objects, set),
     initialCluster: set.replicas === 0 ? (journal ?? retired)?.initialCluster : undefined,
   });
-  const deletesPvcs = partOf(set.object, 'spec', 'persistentVolumeClaimRetentionPolicy', 'whenScaled') === 'Delete';
+  const deletesPvcs = set.object.spec?.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete';
   return {
     ...context,
     command: { ...request.command, lost: lostOf(request.command.lost, journal) },
@@ -121,16 +121,16 @@ async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal):
       hint: near === undefined ? '`kubectl get statefulsets -A` lists them' : `did you mean ${near}?`,
     });
   }
-  const owner = listOf(partOf(object, 'metadata', 'ownerReferences')).find((each) => partOf(each, 'controller') === true);
+  const owner = objectsOf(object.metadata?.ownerReferences).find((each) => each.controller === true);
   if (owner !== undefined)
     throw refused(
-      `the StatefulSet ${name} belongs to the ${textOf(partOf(owner, 'kind'))} ${textOf(partOf(owner, 'name'))}, whose operator would undo every step`,
+      `the StatefulSet ${name} belongs to the ${textOf(owner.kind)} ${textOf(owner.name)}, whose operator would undo every step`,
       `use the recovery of that operator. It can take a backup as a file: \`${command('etcd-warden', 'export', 'latest', 'snapshot.db')}\``,
     );
   const { container } = findEtcd([object]);
   const references = [
-    ...listOf(container['envFrom']).map((each) => partOf(each, 'configMapRef', 'name')),
-    ...listOf(container['env']).map((each) => partOf(each, 'valueFrom', 'configMapKeyRef', 'name')),
+    ...listOf(container.envFrom).map((each) => each?.configMapRef?.name),
+    ...listOf(container.env).map((each) => each?.valueFrom?.configMapKeyRef?.name),
   ];
   const configMaps = await kubectl.get(
     [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`),

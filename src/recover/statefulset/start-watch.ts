@@ -1,13 +1,13 @@
 /** Notices etcd pods that fail to start, and reads why. The kubelet would restart them forever. */
 import { WardenError } from '../../errors.ts';
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
+import type { Pod } from '../../kubernetes/objects.ts';
 import type { PodMember } from '../../restore-plan/statefulset/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { conditionOf, containerOf, findStartError, readLastExit } from './pod-state.ts';
 import { listPods, poll } from './pods.ts';
 import type { Session } from './session.ts';
 import { nameOf } from '../../platform/statefulset/kubectl.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
 
 const POLL_MS = 1_000;
 /** A new pod can exit until DNS has its name. The kubelet makes this many attempts within about 15 seconds. */
@@ -30,29 +30,30 @@ class StartWatch {
     this.#session = session;
   }
 
-  async findFailures(pods: readonly JsonObject[]): Promise<StartFailure[]> {
+  async findFailures(pods: readonly Pod[]): Promise<StartFailure[]> {
     const found = await Promise.all(pods.map((pod) => this.#findFailure(pod)));
     return found.filter((failure) => failure !== undefined);
   }
 
-  async #findFailure(pod: JsonObject): Promise<StartFailure | undefined> {
+  async #findFailure(pod: Pod): Promise<StartFailure | undefined> {
     const { kubectl, set, signal } = this.#session;
     const name = nameOf(pod);
     const container = containerOf(pod, set);
     const startError = findStartError(container);
     if (startError !== undefined) return { message: `${name} does not start: ${startError}`, hint: 'correct the StatefulSet' };
 
-    const isRunning = partOf(container, 'state', 'running') !== undefined;
-    const isDown = !isRunning && ['state', 'lastState'].some((field) => partOf(container, field, 'terminated') !== undefined);
-    const exits = Number(partOf(container, 'restartCount') ?? 0) + Number(isDown);
-    const uid = textOf(partOf(pod, 'metadata', 'uid'));
+    const isRunning = container?.state?.running !== undefined;
+    const hasExited = [container?.state, container?.lastState].some((state) => state?.terminated !== undefined);
+    const isDown = !isRunning && hasExited;
+    const exits = Number(container?.restartCount ?? 0) + Number(isDown);
+    const uid = textOf(pod.metadata?.uid);
     const earlier = this.#earlierExits.get(uid) ?? exits;
     this.#earlierExits.set(uid, earlier);
     if (!isDown || exits === earlier) return undefined;
 
     const exit = await readLastExit(kubectl, name, container, signal);
     if (exit.fix === undefined && exits - earlier < MAX_EXITS) return undefined;
-    const logs = kubectl.line('logs', name, '-c', textOf(set.container['name']));
+    const logs = kubectl.line('logs', name, '-c', textOf(set.container.name));
     return { message: `${name} does not start: ${exit.message}`, hint: exit.fix ?? `\`${logs}\` shows more` };
   }
 }
@@ -84,7 +85,7 @@ async function watchForFailure(session: Session, members: readonly PodMember[]):
     const pods = await listPods(kubectl, members, signal).catch(() => []);
     const failures = await watch.findFailures(pods);
     // With OrderedReady, the pods after a failing one are never created.
-    const isOrdered = partOf(session.set.object, 'spec', 'podManagementPolicy') !== 'Parallel';
+    const isOrdered = session.set.object.spec?.podManagementPolicy !== 'Parallel';
     const possible = (isOrdered ? pods.length : members.length) - failures.length;
     for (const { message, hint } of failures) {
       if (possible * 2 <= members.length) throw new WardenError('failed', message, { hint });

@@ -1,6 +1,5 @@
 /** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/order.ts` orders them. */
 import { WardenError } from '../../errors.ts';
-import { partOf } from '../../kubernetes/manifest-draft.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { LossAccount } from '../../loss/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
@@ -84,7 +83,7 @@ async function pauseGitOps(journal: PodJournal, { kubectl, gitOps, store, signal
 }
 
 async function retainPvcs(journal: PodJournal, { kubectl, set, store, signal }: PodRun): Promise<StepNote[]> {
-  journal.retention = partOf(set.object, 'spec', 'persistentVolumeClaimRetentionPolicy');
+  journal.retention = set.object.spec?.persistentVolumeClaimRetentionPolicy;
   await store.save(journal);
   await kubectl.patch(`statefulset/${set.name}`, { spec: { persistentVolumeClaimRetentionPolicy: { whenScaled: 'Retain' } } }, signal);
   return ['the PVCs are retained'];

@@ -1,6 +1,6 @@
 /** Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. This module is pure. */
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { Json } from '../../kubernetes/types.ts';
+import { isObject, listOf, textOf } from '../../kubernetes/json.ts';
+import type { Probe } from '../../kubernetes/objects.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, podOf, unitOf } from '../../platform/statefulset/read.ts';
 import { refused } from '../../restore-build/errors.ts';
@@ -9,8 +9,8 @@ import { refused } from '../../restore-build/errors.ts';
 export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {
   const { object, container, name } = set;
   const kubectl = (...args: readonly string[]): string => kubectlFor(unitOf(set), ...args);
-  const probe = ['startupProbe', 'readinessProbe'].find((each) => needsQuorum(container[each]));
-  if (members > 1 && partOf(object, 'spec', 'podManagementPolicy') !== 'Parallel' && probe !== undefined)
+  const probe = (['startupProbe', 'readinessProbe'] as const).find((each) => needsQuorum(container[each]));
+  if (members > 1 && object.spec?.podManagementPolicy !== 'Parallel' && probe !== undefined)
     throw refused(
       `the StatefulSet ${name} would not start after a restore: with podManagementPolicy OrderedReady, Kubernetes starts ${name}-1 only when ${name}-0 is ready, and the ${probe} of ${name}-0 needs a quorum`,
       `set \`podManagementPolicy: Parallel\`. The field is immutable, so recreate the StatefulSet: run \`${kubectl('delete', 'statefulset', name, '--cascade=orphan')}\`, which keeps the pods and volumes, and apply the changed manifest`,
@@ -24,9 +24,9 @@ export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {
 }
 
 /** /livez, /version and a serializable /health respond without the other members. */
-function needsQuorum(probe: Json | undefined): boolean {
+function needsQuorum(probe: Probe | null | undefined): boolean {
   if (!isObject(probe)) return false;
-  const target = [partOf(probe, 'httpGet', 'path') ?? '', ...listOf(partOf(probe, 'exec', 'command'))].map(textOf).join(' ').trim();
+  const target = [probe.httpGet?.path ?? '', ...listOf(probe.exec?.command)].map(textOf).join(' ').trim();
   // Commands such as wget request the same paths.
   if (/(?:^|\/)(?:health|readyz)(?![\w.-])/.test(target)) return !/serializable=true|exclude=linearizable_read/.test(target);
   return /healthcheck\.sh|etcdctl\b(?!.*\bendpoint\s+status\b)/s.test(target);

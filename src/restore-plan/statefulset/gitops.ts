@@ -6,8 +6,8 @@
  * Flux, `spec.suspend`. Flux reverts changes made
  * with kubectl, unless they use the field manager of the Flux CLI.
  */
-import { isObject, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
+import { isObject, textOf } from '../../kubernetes/json.ts';
+import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import { command } from '../../util/quote.ts';
 
 export interface GitOps {
@@ -24,9 +24,9 @@ export const FLUX_MANAGER = '--field-manager=flux-client-side-apply';
 const FLUX = { kustomize: 'kustomization.kustomize.toolkit.fluxcd.io', helm: 'helmrelease.helm.toolkit.fluxcd.io' };
 
 /** @returns the controllers whose labels or annotations are on the object. Argo CD before 3.0 often sets none */
-export function gitOpsOf(object: JsonObject): GitOps[] {
+export function gitOpsOf(object: KubernetesObject): GitOps[] {
   const metadataValue = (kind: 'labels' | 'annotations', name: string): string => {
-    const entries = partOf(object, 'metadata', kind);
+    const entries = object.metadata?.[kind];
     return isObject(entries) ? textOf(entries[name]) : '';
   };
   const tracked =

@@ -1,5 +1,6 @@
 /** Builds the commands that create Jobs. Their YAML can be pasted with any indentation. */
-import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
+import type { Job } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { shortYamlOf } from '../../kubernetes/yaml.ts';
 import { ORDINAL } from './types.ts';
@@ -37,6 +38,6 @@ export function waitCommand(names: readonly string[], kubectl: (...args: readonl
   return `${loop}; ${then}${kubectl('wait', '--for=condition=complete', ...names, '--timeout=5s')}`;
 }
 
-export function nameOfJob(manifest: JsonObject): string {
-  return `job/${textOf(partOf(manifest, 'metadata', 'name'))}`;
+export function nameOfJob(manifest: Job): string {
+  return `job/${textOf(manifest.metadata?.name)}`;
 }

@@ -4,7 +4,8 @@
  * tolerations are the only scheduling constraints that are copied.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { Job, SecurityContext, VolumeMount } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../platform/sidecar/pod.ts';
 import type { PodVolumeMount } from '../../platform/statefulset/read.ts';
@@ -50,7 +51,7 @@ export interface JobParts {
   readonly initContainer?: { readonly name: string; readonly command: readonly string[] } | undefined;
 }
 
-export function jobOf(input: JobInput, parts: JobParts): JsonObject {
+export function jobOf(input: JobInput, parts: JobParts): Job {
   const { set, warden } = input;
   const label = { [JOB_LABEL]: set.name.slice(0, 63) };
   const volumes = new Map<string, JsonObject>();
@@ -79,7 +80,7 @@ export function jobOf(input: JobInput, parts: JobParts): JsonObject {
           enableServiceLinks: false,
           ...pickNonEmpty(podSpec, INHERITED_POD_FIELDS),
           ...(parts.sameNodeAs === undefined ? {} : { affinity: sameNodeAffinity(parts.sameNodeAs) }),
-          ...pickNonEmpty({ securityContext: withoutEmptyFields(podSpec['securityContext']) }, ['securityContext']),
+          ...pickNonEmpty({ securityContext: withoutEmptyFields(podSpec.securityContext) }, ['securityContext']),
           ...(parts.initContainer === undefined
             ? {}
             : {
@@ -110,9 +111,9 @@ const CLIENT = /-client$/;
 
 /** Other labels are not copied, because a Service could select them. */
 function podMetadata({ set, warden, azureIdentity }: JobInput, { reads }: JobParts, label: JsonObject): JsonObject {
-  const pods = reads ? [partOf(set.object, 'spec', 'template', 'metadata'), warden?.podMetadata] : [];
-  const copied = (kind: string, ...patterns: readonly RegExp[]): JsonObject => {
-    const entries = pods.map((pod) => partOf(pod, kind)).flatMap((each) => (isObject(each) ? Object.entries(each) : []));
+  const pods = reads ? [set.object.spec?.template?.metadata, warden?.podMetadata] : [];
+  const copied = (kind: 'labels' | 'annotations', ...patterns: readonly RegExp[]): JsonObject => {
+    const entries = pods.map((pod) => pod?.[kind]).flatMap((each) => (isObject(each) ? Object.entries(each) : []));
     return Object.fromEntries(entries.filter(([name]) => patterns.some((pattern) => pattern.test(name))));
   };
   const labels = {
@@ -131,10 +132,10 @@ function podMetadata({ set, warden, azureIdentity }: JobInput, { reads }: JobPar
  * user read them. Setting `fsGroup` instead would change the owner of all files on the etcd volume.
  */
 function readableBy(input: JobInput, volume: JsonObject): JsonObject {
-  const pod = input.set.podSpec['securityContext'];
-  const user = containerSecurity(input)['runAsUser'] ?? partOf(pod, 'runAsUser');
+  const pod = input.set.podSpec.securityContext;
+  const user = containerSecurity(input).runAsUser ?? pod?.runAsUser;
   const kind = ['secret', 'configMap', 'projected'].find((each) => isObject(volume[each]));
-  if (kind === undefined || user === 0 || typeof partOf(pod, 'fsGroup') === 'number') return volume;
+  if (kind === undefined || user === 0 || typeof pod?.fsGroup === 'number') return volume;
   return { [kind]: { ...(withoutModes(volume[kind]!) as JsonObject), defaultMode: 0o444 } };
 }
 
@@ -152,7 +153,7 @@ function sameNodeAffinity(pod: string): JsonObject {
 }
 
 /** Returns the named fields that are not empty. Charts render many empty fields. */
-function pickNonEmpty(object: JsonObject | undefined, names: readonly string[]): JsonObject {
+function pickNonEmpty(object: JsonObject | null | undefined, names: readonly string[]): JsonObject {
   return Object.fromEntries(
     names.flatMap((name) => {
       const value = object?.[name];
@@ -168,10 +169,10 @@ function withoutEmptyFields(object: Json | undefined): JsonObject {
 }
 
 /** @throws WardenError `usage` if only the etcd image defines the user */
-function containerSecurity({ set, owner }: JobInput): JsonObject {
-  const context = withoutEmptyFields(set.container['securityContext']);
+function containerSecurity({ set, owner }: JobInput): SecurityContext {
+  const context = withoutEmptyFields(set.container.securityContext);
   if (owner !== undefined) return { ...context, runAsUser: owner.uid, runAsGroup: owner.gid };
-  const configured = (name: string): Json | undefined => context[name] ?? partOf(set.podSpec, 'securityContext', name);
+  const configured = (name: 'runAsUser' | 'runAsNonRoot'): Json | undefined => context[name] ?? set.podSpec.securityContext?.[name];
   if (configured('runAsUser') !== undefined) return context;
   // The etcd images run as root, but the etcd-warden image does not.
   if (configured('runAsNonRoot') !== true) return { ...context, runAsUser: 0 };
@@ -182,29 +183,29 @@ function containerSecurity({ set, owner }: JobInput): JsonObject {
 }
 
 /** A restore needs less than 256 MiB, regardless of the database size. */
-function resourcesOf({ set, warden }: JobInput): Json {
-  if (warden !== undefined && isObject(warden.container['resources'])) return warden.container['resources'];
-  const cpu = (kind: string): JsonObject => pickNonEmpty(partOf(set.container, 'resources', kind) as JsonObject | undefined, ['cpu']);
+function resourcesOf({ set, warden }: JobInput): JsonObject {
+  if (warden !== undefined && isObject(warden.container.resources)) return warden.container.resources;
+  const cpu = (kind: 'requests' | 'limits'): JsonObject => pickNonEmpty(set.container.resources?.[kind], ['cpu']);
   return { requests: { ...cpu('requests'), memory: '256Mi' }, limits: { ...cpu('limits'), memory: '512Mi' } };
 }
 
 function environmentOf({ warden, secret }: JobInput, { reads }: JobParts): JsonObject {
   if (!reads) return {};
   const omitted = [DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE, ...(secret === undefined ? [] : ['CREDENTIALS_DIRECTORY'])];
-  const given = listOf(warden?.container['env']).filter((entry) => !omitted.includes(textOf(partOf(entry, 'name'))));
+  const given = listOf(warden?.container.env).filter((entry) => !omitted.includes(textOf(entry?.name)));
   const env = [...given, ...(secret === undefined ? [] : [{ name: 'CREDENTIALS_DIRECTORY', value: SECRETS_MOUNT_PATH }])];
   return { ...(env.length === 0 ? {} : { env }), ...pickNonEmpty(warden?.container, ['envFrom']) };
 }
 
 /** @param volumes receives the volumes that the mounts need */
-function volumeMounts(input: JobInput, parts: JobParts, volumes: Map<string, JsonObject>): JsonObject[] {
+function volumeMounts(input: JobInput, parts: JobParts, volumes: Map<string, JsonObject>): VolumeMount[] {
   const { set, warden } = input;
-  const mounts: JsonObject[] = [];
-  const add = (mount: JsonObject, volume: JsonObject): void => {
-    if (mounts.some(({ mountPath }) => mountPath === mount['mountPath'])) return;
+  const mounts: VolumeMount[] = [];
+  const add = (mount: VolumeMount, volume: JsonObject): void => {
+    if (mounts.some(({ mountPath }) => mountPath === mount.mountPath)) return;
     const readable = readableBy(input, volume);
     // The etcd pods and the etcd-warden pods can use the same name for different volumes.
-    const given = textOf(mount['name']);
+    const given = textOf(mount.name);
     const name = volumes.has(given) && !isDeepStrictEqual(volumes.get(given), readable) ? `restore-volume-${mounts.length}` : given;
     mounts.push({ ...mount, name });
     volumes.set(name, readable);
@@ -212,12 +213,12 @@ function volumeMounts(input: JobInput, parts: JobParts, volumes: Map<string, Jso
   for (const { volume, path, subPath, claim } of parts.member?.mounts ?? [])
     add({ name: volume, mountPath: path, ...(subPath === undefined ? {} : { subPath }) }, { persistentVolumeClaim: { claimName: claim! } });
   if (parts.reads) {
-    for (const mount of listOf(warden?.container['volumeMounts']).filter(isObject)) {
-      const volume = listOf(warden?.podSpec['volumes']).find((each) => partOf(each, 'name') === mount['name']);
-      if (isObject(volume) && mount['mountPath'] !== CHANGE_LOG_SPOOL_PATH) add(mount, withoutName(volume));
+    for (const mount of objectsOf(warden?.container.volumeMounts)) {
+      const volume = listOf(warden?.podSpec.volumes).find((each) => each?.name === mount.name);
+      if (isObject(volume) && mount.mountPath !== CHANGE_LOG_SPOOL_PATH) add(mount, withoutName(volume));
     }
     for (const { volume, path } of certificateMounts(input, parts.paths ?? [])) {
-      const source = listOf(set.podSpec['volumes']).find((each) => partOf(each, 'name') === volume);
+      const source = listOf(set.podSpec.volumes).find((each) => each?.name === volume);
       if (isObject(source)) add({ name: volume, mountPath: path, readOnly: true }, withoutName(source));
     }
     const sources = secretSources(input, parts.password);

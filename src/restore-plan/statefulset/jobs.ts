@@ -1,6 +1,6 @@
 /** Defines which Jobs a plan needs and what they run. */
 import { dirname } from 'node:path/posix';
-import { isObject, listOf, partOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, listOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { type EtcdStatefulSet, podOf } from '../../platform/statefulset/read.ts';
 import { unknownIn } from '../../platform/statefulset/unknown-values.ts';
@@ -61,7 +61,7 @@ export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
  * data. A pod that later finds this file deletes its data, even restored data.
  */
 function removalLog({ isBitnami, container }: EtcdStatefulSet, dataDir: string): { name: string; command: readonly string[] } | undefined {
-  if (!isBitnami || partOf(container, 'lifecycle', 'preStop') === undefined) return undefined;
+  if (!isBitnami || container.lifecycle?.preStop === undefined) return undefined;
   const logFile = `${dirname(dataDir)}/member_removal.log`;
   return { name: 'set-note-aside', command: [NODE, '-e', MOVE_ASIDE_SCRIPT, logFile, `${logFile}.before-restore`] };
 }
@@ -121,9 +121,9 @@ export function etcdAccessOf({ set, members, access: given }: Omit<JobInput, 'im
   );
   const unverified = isTls && !given.includes('--cacert') && !named.some(({ flag }) => flag === 'cacert');
   const file = knownSetting('root-password-file');
-  const variable = listOf(set.container['env']).find((entry) => partOf(entry, 'name') === 'ETCD_ROOT_PASSWORD');
-  const secret = partOf(variable, 'valueFrom', 'secretKeyRef');
-  const password = isObject(secret) ? { name: secret['name']!, items: [{ key: secret['key']!, path: 'etcd-password' }] } : undefined;
+  const variable = listOf(set.container.env).find((entry) => entry?.name === 'ETCD_ROOT_PASSWORD');
+  const secret = variable?.valueFrom?.secretKeyRef;
+  const password = isObject(secret) ? { name: secret.name!, items: [{ key: secret.key!, path: 'etcd-password' }] } : undefined;
   const passwordFile = file ?? (password === undefined ? undefined : `${SECRETS_MOUNT_PATH}/etcd-password`);
   return {
     flags: [

@@ -1,6 +1,6 @@
 /** Determines the members of a StatefulSet. Values from the user take precedence over the settings of the pods. */
 import { isAbsolute, join } from 'node:path/posix';
-import { textOf } from '../../kubernetes/manifest-draft.ts';
+import { textOf } from '../../kubernetes/json.ts';
 import { type PodVolumeMount, type EtcdPod, type EtcdStatefulSet, podOf, requireSetting } from '../../platform/statefulset/read.ts';
 import { unknownIn } from '../../platform/statefulset/unknown-values.ts';
 import { command } from '../../util/quote.ts';
@@ -69,7 +69,7 @@ function podsOf(set: EtcdStatefulSet, named: InitialCluster | undefined): EtcdPo
 }
 
 function exampleOf(set: EtcdStatefulSet): string {
-  const service = textOf((set.object['spec'] as Record<string, never>)['serviceName']) || 'SERVICE';
+  const service = textOf(set.object.spec?.serviceName) || 'SERVICE';
   const urls = [0, 1, 2].map((index) => `${set.name}-${index}=http://${set.name}-${index}.${service}:2380`);
   return command('--initial-cluster', urls.join(','));
 }
@@ -115,7 +115,7 @@ function directoryOf(set: EtcdStatefulSet, pod: EtcdPod, member: string, flag: s
   if (given !== undefined) return given.replaceAll(PLACEHOLDER, () => member);
   const configured = pod.setting(flag);
   if (configured === undefined || configured === '' || unknownIn(configured) !== undefined) return undefined;
-  const directory = textOf(set.container['workingDir']);
+  const directory = textOf(set.container.workingDir);
   if (isAbsolute(configured)) return join(configured, '.').replace(/(?<=.)\/$/, '');
   if (directory !== '') return join(directory, configured);
   throw usageError(

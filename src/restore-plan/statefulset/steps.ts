@@ -1,5 +1,6 @@
 /** Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster. */
-import { isObject, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import { isObject, textOf } from '../../kubernetes/json.ts';
+import type { Job } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../platform/statefulset/read.ts';
@@ -29,7 +30,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
   const readJob = jobs.find((job) => job.step === 'read-backup')!.manifest;
   const wasRead = kubectl('wait', '--for=condition=complete', nameOfJob(readJob), '--timeout=5s');
   const gitOps = gitOpsOf(pods.set.object);
-  const before = partOf(pods.set.object, 'spec', 'persistentVolumeClaimRetentionPolicy');
+  const before = pods.set.object.spec?.persistentVolumeClaimRetentionPolicy;
   const [first, ...others] = [
     ...(pods.set.isBitnami ? [backupFirst(plan, kubectl)] : []),
     ...createSecretSteps(pods, kubectl),
@@ -170,10 +171,10 @@ function backupProcedure(
 }
 
 function execArgs({ warden }: StatefulSetInput, target: string): string[] {
-  return ['exec', target, '-c', textOf(warden!.container['name']), '--', '/nodejs/bin/node', 'bin/etcd-warden'];
+  return ['exec', target, '-c', textOf(warden!.container.name), '--', '/nodejs/bin/node', 'bin/etcd-warden'];
 }
 
-function readBackup({ warden, secret }: StatefulSetInput, job: JsonObject, kubectl: (...args: readonly string[]) => string): PlanStep {
+function readBackup({ warden, secret }: StatefulSetInput, job: Job, kubectl: (...args: readonly string[]) => string): PlanStep {
   const name = nameOfJob(job);
   return step({
     name: 'read-backup',
@@ -188,7 +189,7 @@ function readBackup({ warden, secret }: StatefulSetInput, job: JsonObject, kubec
             "the Jobs do not get the credentials in this shell's environment or profile. If the store needs keys, put them in a Secret, and plan again with --credentials SECRET",
           ]
         : []),
-      `if the Job does not start, its events show why:\n${kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${textOf(partOf(job, 'metadata', 'labels', JOB_LABEL))}`)}`,
+      `if the Job does not start, its events show why:\n${kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${textOf(job.metadata?.labels?.[JOB_LABEL])}`)}`,
     ],
   });
 }

@@ -1,4 +1,5 @@
-import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import type { Container, ObjectMeta, PodSpec } from '../../kubernetes/objects.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
 import type { PodVolumeMount, EtcdPod, EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 
 /** A member, and the pod that runs it. */
@@ -17,9 +18,9 @@ export interface PodMember {
 export interface WardenContainer {
   /** The workload in kubectl notation, such as `deployment/etcd-warden`. */
   readonly workload: string;
-  readonly container: JsonObject;
-  readonly podSpec: JsonObject;
-  readonly podMetadata: Json | undefined;
+  readonly container: Container;
+  readonly podSpec: PodSpec;
+  readonly podMetadata: ObjectMeta | null | undefined;
   readonly image: string;
   readonly config: string;
   /** Whether the container is an etcd sidecar, where commands can reach both the cluster and the stores. */

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { partOf } from '../../../src/kubernetes/manifest-draft.ts';
+import { partOf } from '../../../src/kubernetes/json.ts';
 import { KEYS_DIR } from '../../../src/restore-plan/commands.ts';
 import type { RestorePlan } from '../../../src/restore-plan/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
