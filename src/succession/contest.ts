@@ -8,7 +8,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, winnerOf } from '../format/succession.ts';
 import type { Store } from '../store/types.ts';
 import type { StoresContext } from './in-stores.ts';
-import { fetchMemberClock, type Sighting, sightMembers } from './sightings.ts';
+import { dialable, fetchMemberClock, RESPONSE_TIMEOUT_MS, type Sighting, sightMembers, type SightOptions } from './sightings.ts';
 
 /** Both the start time of a process and the `Date` header can be off by a second. */
 const MARGIN_MS = 2_000;
@@ -24,10 +24,9 @@ export async function probeKeptQuorum(
   sightings: readonly Sighting[],
   { signal, now }: Pick<StoresContext, 'signal' | 'now'>,
 ): Promise<boolean | undefined> {
-  const old = sightings.filter(({ clusterId, status }) => clusterId === succession.predecessor && status?.role !== 'learner');
-  const voters = [...new Map(old.map((each) => [each.memberId, each])).values()];
-  const majority = Math.floor(succession.voters / 2) + 1;
-  if (voters.length < majority || voters.every(({ status }) => status?.leader === 0n)) return false;
+  const voters = oldVotersAmong(sightings, succession);
+  const majority = majorityOf(succession);
+  if (voters.length < majority || !voters.some(mayHaveLeader)) return false;
   const successor = sightings.find(({ clusterId }) => clusterId === succession.successor);
   const [reference, ...clocks] = await Promise.all(
     [successor, ...voters].map(async (each) => each && fetchMemberClock(access, each.endpoint, signal)),
@@ -53,10 +52,9 @@ export async function findJoinRefusal(
 ): Promise<WardenError | undefined> {
   // The daemon loads this module, and opens no store itself.
   const { listSuccessions } = await import('./in-stores.ts');
-  const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
   const [stored, sightings] = await Promise.all([
     listSuccessions(stores, succession.cluster, context),
-    sightMembers(access, urls, { keyPrefix, signal: context.signal }),
+    sightBothClusters(access, succession, { keyPrefix, signal: context.signal }),
   ]);
   const copies = [succession, ...stored.records, ...sightings.flatMap(({ records = [] }) => records)];
   const merged = mergeSuccessions(copies).find(({ id }) => id === succession.id)!;
@@ -75,4 +73,31 @@ export async function findJoinRefusal(
     `the old cluster ${predecessor} ${kept === true ? 'kept' : 'may have kept'} its quorum during the recovery on ${host}, so the recovery may have been the mistake`,
     { hint: '`etcd-warden doctor` shows the writes of both clusters. Run `etcd-warden accept-cluster` on a host of the one to keep' },
   );
+}
+
+/** If an old voter has a leader, a majority runs. Its members that did not respond are slow, not lost, and get more time. */
+async function sightBothClusters(access: ClusterAccess, succession: Succession, options: SightOptions): Promise<Sighting[]> {
+  const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
+  const prompt = await sightMembers(access, urls, options);
+  const voters = oldVotersAmong(prompt, succession);
+  const lacksRunningVoters = voters.some(mayHaveLeader) && voters.length < majorityOf(succession);
+  if (!lacksRunningVoters) return prompt;
+
+  const missing = urls.filter((url) => !prompt.some(({ endpoint }) => endpoint === dialable(access, url)));
+  const slow = await sightMembers(access, missing, { ...options, contactMs: RESPONSE_TIMEOUT_MS });
+  return [...prompt, ...slow];
+}
+
+/** Counts a voter once, even if it responds at several addresses. */
+function oldVotersAmong(sightings: readonly Sighting[], { predecessor }: Succession): Sighting[] {
+  const old = sightings.filter(({ clusterId, status }) => clusterId === predecessor && status?.role !== 'learner');
+  return [...new Map(old.map((each) => [each.memberId, each])).values()];
+}
+
+function mayHaveLeader({ status }: Sighting): boolean {
+  return status?.leader !== 0n;
+}
+
+function majorityOf({ voters }: Succession): number {
+  return Math.floor(voters / 2) + 1;
 }

@@ -24,7 +24,7 @@ export interface Sighting {
 /** Lost hosts never respond, and every check waits for them. */
 const CONTACT_TIMEOUT_MS = 2_000;
 /** For a member that has responded. A missing response would turn a clear case into a contested one. */
-const RESPONSE_TIMEOUT_MS = 10_000;
+export const RESPONSE_TIMEOUT_MS = 10_000;
 
 export interface SightOptions extends KeyOptions {
   /** How long to wait for the first response of an address. The default suits a command. */

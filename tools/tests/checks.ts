@@ -55,6 +55,7 @@ export const SHORT_NODES_FILES = [
   'recover-kubeasz',
   'systemd-once',
   'systemd-init',
+  'systemd-survivor',
 ].map((name) => `test/nodes/${name}.test.ts`);
 
 /** The summary of a suite names what it has left out. */

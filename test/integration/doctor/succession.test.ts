@@ -19,6 +19,7 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { until } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startDaemon } from '../../support/run-warden.ts';
@@ -246,4 +247,18 @@ test.concurrent("a successor's daemon brings the record to the store and takes a
     [{}, {}],
     [{ accepted: true }, { accepted: true }],
   ]);
+});
+
+test('a slow member of an old cluster with a leader is not taken for lost, so the join is refused', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, , m3] = cluster.members as [Member, Member, Member];
+  const { record } = await recoverOnFirst(cluster, []);
+  await using slow = await startTcpProxy(m3.endpoint);
+  const members = record.members.map((member) => (member.name === 'm3' ? { ...member, clientUrls: [slow.endpoint] } : member));
+  const reach = { access: cluster.access({ endpoints: [m1.endpoint] }), ...key, stores: [] };
+  slow.pause();
+  const refusal = findJoinRefusal(reach, { ...record, members }, context);
+  await sleep(3_000);
+  slow.resume();
+  expect((await refusal)?.message).toContain('kept its quorum');
 });
