@@ -97,7 +97,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: etcd-warden:1.1.0
+              image: etcd-warden:1.2.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

@@ -81,7 +81,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: etcd-warden
-          image: etcd-warden:1.1.0
+          image: etcd-warden:1.2.0
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/etcd-warden/config.yaml]
           terminationMessagePolicy: FallbackToLogsOnError

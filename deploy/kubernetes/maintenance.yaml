@@ -86,7 +86,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: maintenance
-              image: etcd-warden:1.1.0
+              image: etcd-warden:1.2.0
               imagePullPolicy: IfNotPresent
               args:
                 - maintain
