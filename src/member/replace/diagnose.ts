@@ -2,7 +2,7 @@
 import { hex } from '../../etcd/ids.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
-import type { Member } from '../../etcd/types.ts';
+import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../local-data/data-dir.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
@@ -83,45 +83,86 @@ export function symptomsOf(
   { log, differing, dropsWrites }: Pick<Evidence, 'log' | 'differing' | 'dropsWrites'>,
 ): Symptom[] {
   const label = labelOf(member);
-  const { clusterId } = view;
-  const stray = view.strays.find(({ endpoint }) => member.clientUrls.includes(endpoint));
-  const isRunning = member.reachable || member.presence === 'connected';
-  const found: Symptom[] = [];
-  const add = (code: Symptom['code'], message: string): number => found.push({ code, message });
-  if (stray !== undefined) {
-    const [what, why] =
-      stray.clusterId === clusterId
-        ? ['a different etcd with the same cluster ID', 'it was restored on its own, or formed its own cluster']
-        : [
-            `a member of cluster ${hex(stray.clusterId)}, not ${hex(clusterId)},`,
-            'it was started as a new cluster, or restored on its own',
-          ];
-    add('other-cluster', `${what} responds at ${stray.endpoint}: ${why}`);
-  } else if (!member.reachable && !isUnknown(member, view))
-    add('down', `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`);
-  else if (member.reachable && !member.learner && !isHealthy(member))
-    add('not-answering', `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'timed out'}`);
-  // A member that responds has its data at a different path, or on another host.
-  if (data?.data === 'none' && member.started && !isRunning) add('disk-gone', missingDataText(data));
-  if (data?.identity?.kind === 'known' && data.identity.clusterId !== clusterId && stray === undefined && !isRunning)
-    add('other-cluster', `the data in ${data.dataDir} belongs to cluster ${hex(data.identity.clusterId)}, not to ${hex(clusterId)}`);
-  for (const [index, damage] of (data?.damage ?? []).entries())
-    add(index === 0 && data?.damageCode !== undefined ? FAULTS[data.damageCode].code : 'damaged-db', damage);
-  if (view.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === member.id))
-    add('corrupt', `the CORRUPT alarm is active for ${label}`);
-  // If the member works, any damage in its log has since been repaired.
-  // etcd blames its WAL for missing .snap files.
-  const logged = data?.damageCode === 'snapshot-missing' ? log.filter(({ code }) => code !== 'damaged-wal') : log;
-  for (const symptom of logged)
-    if ((symptom.code === 'corrupt' || !isRunning || stray !== undefined) && !found.some(({ code }) => code === symptom.code))
-      found.push(symptom);
-  if (dropsWrites === true || member.writeFailure === 'dropped') add('drops-writes', `${label} serves reads, but drops every write`);
-  if (differing?.includes(member.id) === true)
-    add(
-      'different-data',
-      view.divergence ? divergenceText(view.divergence) : `the data hash of ${label} differs from that of the other members`,
-    );
+  const found = [...symptomsAtEndpoint(member, view), ...symptomsOnDisk(member, view, data)];
+
+  const hasCorruptAlarm = view.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === member.id);
+  if (hasCorruptAlarm) found.push({ code: 'corrupt', message: `the CORRUPT alarm is active for ${label}` });
+
+  for (const symptom of currentSymptomsIn(log, member, { view, data })) {
+    const isKnown = found.some(({ code }) => code === symptom.code);
+    if (!isKnown) found.push(symptom);
+  }
+
+  if (dropsWrites === true || member.writeFailure === 'dropped')
+    found.push({ code: 'drops-writes', message: `${label} serves reads, but drops every write` });
+  if (differing?.includes(member.id) === true) {
+    const hashDiffers = `the data hash of ${label} differs from that of the other members`;
+    found.push({ code: 'different-data', message: view.divergence ? divergenceText(view.divergence) : hashDiffers });
+  }
   return found;
+}
+
+function symptomsAtEndpoint(member: Member, view: ClusterView): Symptom[] {
+  const label = labelOf(member);
+  const stray = strayAt(member, view);
+  if (stray !== undefined) return [{ code: 'other-cluster', message: strayText(stray, view) }];
+  if (!member.reachable) {
+    if (isUnknown(member, view)) return [];
+    return [{ code: 'down', message: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}` }];
+  }
+  if (member.learner || isHealthy(member)) return [];
+  const reason = member.error?.message ?? 'timed out';
+  return [{ code: 'not-answering', message: `${label} is running, but does not serve linearizable reads: ${reason}` }];
+}
+
+function symptomsOnDisk(member: Member, view: ClusterView, data: ReplaceState['data']): Symptom[] {
+  if (data === undefined) return [];
+  const { dataDir, identity, damage, damageCode } = data;
+  const found: Symptom[] = [];
+  // Missing or foreign data says nothing about a running member: that has its data at a different path, or on another host.
+  if (!isRunning(member)) {
+    if (data.data === 'none' && member.started) found.push({ code: 'disk-gone', message: missingDataText(data) });
+    const isForeign = identity?.kind === 'known' && identity.clusterId !== view.clusterId;
+    if (isForeign && strayAt(member, view) === undefined) {
+      const message = `the data in ${dataDir} belongs to cluster ${hex(identity.clusterId)}, not to ${hex(view.clusterId)}`;
+      found.push({ code: 'other-cluster', message });
+    }
+  }
+  for (const [index, message] of damage.entries()) {
+    const hasOwnCode = index === 0 && damageCode !== undefined;
+    found.push({ code: hasOwnCode ? FAULTS[damageCode].code : 'damaged-db', message });
+  }
+  return found;
+}
+
+/** Returns the symptoms from the etcd log that still apply. */
+function currentSymptomsIn(
+  log: readonly Symptom[],
+  member: Member,
+  { view, data }: Pick<ReplaceState, 'view' | 'data'>,
+): readonly Symptom[] {
+  // If the member works, any damage in its log has since been repaired.
+  const works = isRunning(member) && strayAt(member, view) === undefined;
+  if (works) return log.filter(({ code }) => code === 'corrupt');
+  // etcd blames its WAL for missing .snap files.
+  if (data?.damageCode === 'snapshot-missing') return log.filter(({ code }) => code !== 'damaged-wal');
+  return log;
+}
+
+function isRunning({ reachable, presence }: Member): boolean {
+  return reachable || presence === 'connected';
+}
+
+/** Returns the etcd that responds at the member's address, but is not part of the cluster. */
+function strayAt({ clientUrls }: Member, { strays }: ClusterView): Stray | undefined {
+  return strays.find(({ endpoint }) => clientUrls.includes(endpoint));
+}
+
+function strayText({ clusterId, endpoint }: Stray, view: ClusterView): string {
+  if (clusterId === view.clusterId)
+    return `a different etcd with the same cluster ID responds at ${endpoint}: it was restored on its own, or formed its own cluster`;
+  const stranger = `a member of cluster ${hex(clusterId)}, not ${hex(view.clusterId)}`;
+  return `${stranger}, responds at ${endpoint}: it was started as a new cluster, or restored on its own`;
 }
 
 export function missingDataText({ dataDir, exists }: DataState): string {
