@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
+import type { ClusterAccess } from '../etcd/types.ts';
 import { hasV2Data } from '../local-data/v2-data.ts';
 import type { Omission } from '../loss/types.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
@@ -14,10 +15,12 @@ import { leaseWarningsOf } from '../restore-plan/lease-warning.ts';
 import { hostOf } from '../restore-plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
+import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
 import { sourceChoices } from './decide/history.ts';
-import { isRunning, lostHostsOf, othersOf } from './decide/members.ts';
+import { hasMemberId, isRunning, lostHostsOf, othersOf } from './decide/members.ts';
+import { hasNamedSource } from './decide/progress.ts';
 import type { ConfirmedRebuild, GatheredFacts, OldCluster } from './decide/types.ts';
 import { checkHost } from './host/local-member.ts';
 import { readPrivateChanges } from './host/private-address.ts';
@@ -25,7 +28,7 @@ import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/serv
 import { checkLogin } from './login.ts';
 import { checkDiskSpace, fillsQuota, quotaOf } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
-import { chooseSource, newestBackupIn, type SourceRequest } from './source.ts';
+import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './types.ts';
 
@@ -58,13 +61,6 @@ export interface Proposal {
 
 const PREVIEW_TIMEOUT_MS = 20_000;
 
-/** @returns the files with settings that will change */
-async function checkSettings({ member }: Situation, { signal }: RecoverContext): Promise<string[]> {
-  const changes = await readMembershipChanges(member, alone(member), signal);
-  await checkEdits(member, [...changes, ...(await readPrivateChanges(member, signal))], signal);
-  return checkEdits(member, changes, signal);
-}
-
 /** @throws WardenError the first reason why the recovery could not finish, or must not start */
 export async function proposeRebuild(
   situation: Situation,
@@ -72,94 +68,176 @@ export async function proposeRebuild(
   context: RecoverContext,
 ): Promise<Proposal> {
   const { member } = situation;
-  const { signal, cluster } = context;
-  const planner = request.controlPlane && new ControlPlanePlanner(context);
-  const startsHere = planner === undefined && member.pod === undefined;
-  const hostWarnings = startsHere ? await checkHost(member, { joins: false }, context) : [];
-  const edits = startsHere ? await checkSettings(situation, context) : [];
-  const { prepared, source, ranked, skipped } = await chooseSource(situation, { ...request, sink: planner?.sink }, context).catch(
-    async (error: unknown) => {
-      await planner?.close();
-      throw error;
-    },
-  );
+  const planner = request.controlPlane && new ControlPlanePlanner(request.controlPlane, context);
+  const usesInstalledService = planner === undefined && member.pod === undefined;
+  const service = usesInstalledService ? await checkService(member, context) : { warnings: [], edits: [] };
+  let chosen: ChosenSource | undefined;
   try {
-    const sourceHosts = (prepared.summary?.members ?? []).flatMap(({ peerUrls }) => peerUrls.map(hostOf));
-    const clusters = [situation.current, ...(situation.stored === undefined ? [] : [situation.stored])];
-    const lost = othersOf(clusters).map(({ name }) => name);
-    const planned = await planner?.plan(member, source, request.controlPlane!, lostHostsOf({ clusters, sourceHosts, lost, running: [] }));
-    // Without a manifest, only the data shows where this host's etcd has its own.
-    if (planned?.member.hasData === true && planned.member.dataDir !== member.dataDir && request.named === '')
-      throw refused(
-        `${planned.member.dataDir} has data of etcd that was not compared, and may be the newest`,
-        `name the source: ${sourceChoices({ dataDir: planned.member.dataDir, newestBackup: newestBackupIn(context) })}`,
-      );
-    const { summary, request: built, survivor } = prepared;
-    const entries = survivor?.lostEntries ?? 0;
-    const login = await checkLogin(summary, accessOf(cluster), { ...member, mayChange: (survivor?.log?.unapplied ?? 0) > entries });
-    const bytes = built.source.databaseBytes;
-    const appliesLog = source.kind === 'disk' && survivor?.noEtcd === undefined;
-    await checkDiskSpace(planned?.member ?? member, {
-      bytes,
-      defragments: planner === undefined && fillsQuota(bytes, quotaOf(await serviceOf(member).readLaunch(signal))),
-      scratch: appliesLog ? { directory: request.applier.directory, bytes: source.onto === undefined ? bytes : 2 * bytes } : undefined,
-    });
+    chosen = await chooseSource(situation, { ...request, sink: planner?.sink }, context);
+    const { prepared } = chosen;
+
+    // Try what the steps will need, while nothing is stopped.
+    const planned = await planner?.plan(member, chosen.source, absentHostsOf(situation, prepared));
+    if (planned !== undefined && !hasNamedSource(request)) refuseUncomparedData(planned.member, member, context);
+    const loginWarnings = await checkLoginTo(prepared, member, context);
+    await checkSpaceFor(chosen, { member, planned, scratchDirectory: request.applier.directory }, context);
+
+    // Describe the rebuild for the journal, the decision and the screen.
     const access = await situation.probe.accessTo(situation.current.clusterId);
-    const previewOptions = { keyPrefix: cluster.keyPrefix, names: 0, timeoutMs: PREVIEW_TIMEOUT_MS, store: request.options.store };
-    const { shortfall, notes: choiceNotes = [] } = prepared.chosen ?? {};
     const revisions = revisionsOf(situation, prepared, context);
+    const losesV2 = lacksV2Data(prepared) || (await hasV2Data(member, context.signal));
+    const origin = await describeOrigin(situation, prepared);
+    const preview = await previewSource(chosen, access, request, context);
+    const dataWarnings = await readDataWarnings(prepared, planned, context);
     return {
-      rebuild: {
-        named: request.named,
-        source,
-        revision: String(revisions.source),
-        dropsLog: entries > 0,
-        losesV2:
-          built.source.backup?.manifest.warnings.some(({ code }) => code === 'v2-data-not-backed-up') || (await hasV2Data(member, signal)),
-        // Every recovery makes a new cluster, also after an undo.
-        token: request.options.token ?? `recover-${randomBytes(12).toString('hex')}`,
-        bump: revisions.bump?.toString(),
-        only: built.content.only.map(String),
-        without: built.content.without.map(String),
-        defragmented: built.content.defragmented,
-        acceptSuspect: built.acceptSuspect,
-        etcdVersion: prepared.minor.minor,
-        kubernetes: built.source.kubernetes === true,
-        sourceHosts,
-        controlPlane: planned?.controlPlane,
-      },
+      rebuild: newRebuild(request, chosen, { revisions, planned, losesV2 }),
       planned,
-      origin: await describeOrigin(situation, prepared),
-      databaseBytes: bytes,
-      ranked,
-      preview:
-        source.kind === 'disk' || (source.kind === 'file' && source.identity === undefined)
-          ? undefined
-          : await previewPrepared(
-              { ...prepared, responding: access !== undefined },
-              { ...context.inputs, access },
-              previewOptions,
-              context,
-            ),
+      origin,
+      databaseBytes: prepared.request.source.databaseBytes,
+      ranked: chosen.ranked,
+      preview,
       revisions,
-      droppedEntries: entries,
+      droppedEntries: droppedEntriesOf(prepared),
       raftLogLoss: raftLogLossOf(prepared, { inPod: member.pod !== undefined }),
-      sourceNotes: choiceNotes.filter((note) => note !== shortfall),
-      edits,
+      sourceNotes: choiceNotesOf(prepared),
+      edits: service.edits,
       notes: prepared.notes,
-      warnings: [
-        ...(shortfall === undefined ? [] : [shortfall]),
-        ...skipped,
-        ...hostWarnings,
-        ...login,
-        ...leaseWarningsOf(built.source, prepared),
-        ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),
-      ],
+      warnings: [...choiceWarningsOf(chosen), ...service.warnings, ...loginWarnings, ...dataWarnings],
     };
   } finally {
     await planner?.close();
-    await prepared.close();
+    await chosen?.prepared.close();
   }
+}
+
+/** Checks that the unit or static pod could start the new member, and that its settings can be edited. */
+async function checkService(member: LocalMember, context: RecoverContext): Promise<Pick<Proposal, 'warnings' | 'edits'>> {
+  const { signal } = context;
+  const warnings = await checkHost(member, { joins: false }, context);
+  const permanent = await readMembershipChanges(member, alone(member), signal);
+  const temporary = await readPrivateChanges(member, signal);
+  await checkEdits(member, [...permanent, ...temporary], signal);
+  const edits = await checkEdits(member, permanent, signal);
+  return { warnings, edits };
+}
+
+/** The operator has declared nothing yet, so every member that does not run counts as lost. */
+function absentHostsOf({ current, stored }: Situation, prepared: PreparedRestore): string[] {
+  const clusters = stored === undefined ? [current] : [current, stored];
+  const lost = othersOf(clusters).map(({ name }) => name);
+  return lostHostsOf({ clusters, sourceHosts: sourceHostsOf(prepared), lost, running: [] });
+}
+
+function sourceHostsOf({ summary }: PreparedRestore): string[] {
+  return (summary?.members ?? []).flatMap(({ peerUrls }) => peerUrls.map(hostOf));
+}
+
+/** Without a manifest, only the source shows this host's data directory. The source may have been chosen without that data. */
+function refuseUncomparedData({ hasData, dataDir }: LocalMember, assumed: LocalMember, context: RecoverContext): void {
+  if (!hasData || dataDir === assumed.dataDir) return;
+  throw refused(
+    `${dataDir} has data of etcd that was not compared, and may be the newest`,
+    `name the source: ${sourceChoices({ dataDir, newestBackup: newestBackupIn(context) })}`,
+  );
+}
+
+function droppedEntriesOf({ survivor }: PreparedRestore): number {
+  return survivor?.lostEntries ?? 0;
+}
+
+/** Checks our credentials against the users of the source. Raft entries that have yet to be applied may change those. */
+function checkLoginTo(prepared: PreparedRestore, member: LocalMember, { cluster }: RecoverContext): Promise<string[]> {
+  const unapplied = prepared.survivor?.log?.unapplied ?? 0;
+  const mayChange = unapplied > droppedEntriesOf(prepared);
+  return checkLogin(prepared.summary, accessOf(cluster), { ...member, mayChange });
+}
+
+interface Destination extends Pick<Proposal, 'planned'> {
+  readonly member: LocalMember;
+  /** Where a raft log is applied. */
+  readonly scratchDirectory: string;
+}
+
+async function checkSpaceFor({ prepared, source }: ChosenSource, destination: Destination, { signal }: RecoverContext): Promise<void> {
+  const { member, planned, scratchDirectory } = destination;
+  const bytes = prepared.request.source.databaseBytes;
+  const launch = planned === undefined ? await serviceOf(member).readLaunch(signal) : undefined;
+  const appliesLog = source.kind === 'disk' && prepared.survivor?.noEtcd === undefined;
+  const copies = appliesLog && source.onto !== undefined ? 2 : 1;
+  await checkDiskSpace(planned?.member ?? member, {
+    bytes,
+    defragments: launch !== undefined && fillsQuota(bytes, quotaOf(launch)),
+    scratch: appliesLog ? { directory: scratchDirectory, bytes: copies * bytes } : undefined,
+  });
+}
+
+function lacksV2Data({ request }: PreparedRestore): boolean {
+  const warnings = request.source.backup?.manifest.warnings ?? [];
+  return warnings.some(({ code }) => code === 'v2-data-not-backed-up');
+}
+
+/** Fixes every choice, so that a resume builds the same data. */
+function newRebuild(
+  { named, options }: SourceRequest,
+  { prepared, source }: ChosenSource,
+  { revisions, planned, losesV2 }: Pick<Proposal, 'revisions' | 'planned'> & { readonly losesV2: boolean },
+): Proposal['rebuild'] {
+  const { content, acceptSuspect } = prepared.request;
+  return {
+    named,
+    source,
+    revision: String(revisions.source),
+    dropsLog: droppedEntriesOf(prepared) > 0,
+    losesV2,
+    // Every recovery makes a new cluster, also after an undo.
+    token: options.token ?? `recover-${randomBytes(12).toString('hex')}`,
+    bump: revisions.bump?.toString(),
+    only: content.only.map(String),
+    without: content.without.map(String),
+    defragmented: content.defragmented,
+    acceptSuspect,
+    etcdVersion: prepared.minor.minor,
+    kubernetes: prepared.request.source.kubernetes === true,
+    sourceHosts: sourceHostsOf(prepared),
+    controlPlane: planned?.controlPlane,
+  };
+}
+
+/** @param access undefined if no member responds */
+async function previewSource(
+  { prepared, source }: ChosenSource,
+  access: ClusterAccess | undefined,
+  request: SourceRequest,
+  context: RecoverContext,
+): Promise<Preview | undefined> {
+  const isOwnDatabase = source.kind === 'file' && source.identity === undefined;
+  if (source.kind === 'disk' || isOwnDatabase) return undefined;
+  const options = { keyPrefix: context.cluster.keyPrefix, names: 0, timeoutMs: PREVIEW_TIMEOUT_MS, store: request.options.store };
+  return previewPrepared({ ...prepared, responding: access !== undefined }, { ...context.inputs, access }, options, context);
+}
+
+/** Leaves out the shortfall, which is a warning. */
+function choiceNotesOf({ chosen }: PreparedRestore): string[] {
+  const { shortfall, notes = [] } = chosen ?? {};
+  return notes.filter((note) => note !== shortfall);
+}
+
+function choiceWarningsOf({ prepared, skipped }: ChosenSource): readonly string[] {
+  const shortfall = prepared.chosen?.shortfall;
+  return shortfall === undefined ? skipped : [shortfall, ...skipped];
+}
+
+async function readDataWarnings(
+  prepared: PreparedRestore,
+  planned: Proposal['planned'],
+  { cluster, signal }: RecoverContext,
+): Promise<string[]> {
+  const { source } = prepared.request;
+  const leases = leaseWarningsOf(source, prepared);
+  // The plan of a control plane has already checked the encryption keys.
+  if (planned !== undefined) return [...leases, ...planned.controlPlane.warnings];
+  const lackingKeys = await describeLackingKeys(source.backup, cluster, signal);
+  return [...leases, ...lackingKeys];
 }
 
 /**
@@ -185,9 +263,10 @@ export async function findLaterObstacles(
 /** The members that the source lists are probed only if nothing else names them. */
 async function describeOrigin({ current, stored, probe }: Situation, { summary, request }: PreparedRestore): Promise<Proposal['origin']> {
   const clusterId = request.source.backup?.manifest.clusterId ?? request.source.clusterId;
-  const isNeeded = current.members.every(({ id }) => id === '0') || stored?.members.length === 0;
+  const isNeeded = !current.members.some(hasMemberId) || stored?.members.length === 0;
   const listed = isNeeded ? (summary?.members ?? []).map(listedFrom) : [];
-  return { clusterId, members: (await probe.describe(stored?.clusterId ?? current.clusterId ?? clusterId, listed)).members };
+  const { members } = await probe.describe(stored?.clusterId ?? current.clusterId ?? clusterId, listed);
+  return { clusterId, members };
 }
 
 /** The default bump starts from the highest known revision, because an earlier restore may have bumped beyond the source. */
@@ -195,7 +274,7 @@ function revisionsOf({ revision, stored }: Situation, prepared: PreparedRestore,
   const { request } = prepared;
   const source = revisionReached(prepared);
   const newest = stored?.revision ?? inputs.catalog?.backups.at(-1)?.manifest.revision ?? 0;
-  const seen = [revision, BigInt(newest), source].reduce((most, each) => (each > most ? each : most));
+  const seen = maxOf(revision, BigInt(newest), source);
   const { bump } = request.content;
   const automatic = bump === 'auto' && request.source.kubernetes === true ? DEFAULT_REVISION_BUMP + seen - source : undefined;
   return { source, seen, bump: typeof bump === 'object' ? bump.by : automatic };

@@ -20,6 +20,7 @@ import { MANIFESTS } from '../platform/static-pods.ts';
 import { refused } from '../restore-build/errors.ts';
 import type { DatabaseSink } from '../restore-build/types.ts';
 import { type RecoverContext, withCluster } from './context.ts';
+import { recordedIn } from './decide/progress.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 import {
   CONTROL_PLANE,
@@ -32,6 +33,7 @@ import {
 } from '../platform/service/static-pods.ts';
 import type { LocalMember } from './host/types.ts';
 import { copiesDirectoryOf, type Journal, keepOriginal, type RebuildJournal } from './journal.ts';
+import { hasLostAddress } from './kubeadm/addresses.ts';
 import { urlOf } from './kubeadm/client.ts';
 import { dataReaderOf } from './kubeadm/cluster-data.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';
@@ -39,7 +41,7 @@ import { installFiles, type PlannedFile, saveFiles, uninstallFiles } from './kub
 import { KUBELET_CONFIG, KUBELET_KUBECONFIG, readNodeName } from './kubeadm/kubelet.ts';
 import { describePod, PODS } from './kubeadm/manifests.ts';
 import { checkKubelet } from './kubeadm/preflight.ts';
-import { hasLostAddress, PKI, planRebuild } from './kubeadm/rebuild.ts';
+import { PKI, planRebuild } from './kubeadm/rebuild.ts';
 import { registerControlPlane } from './kubeadm/register.ts';
 import type { StepWork } from './run/runner.ts';
 import type { FixedSource, NewControlPlane } from './types.ts';
@@ -100,10 +102,13 @@ async function chooseCriSocket(given: string | undefined, signal: AbortSignal): 
 
 /** The files may not exist yet. */
 export function connectionIn(certificatesDir: string = PKI): LocalConnection {
-  const [caFile, certFile, keyFile] = ['ca.crt', 'healthcheck-client.crt', 'healthcheck-client.key'].map(
-    (name) => `${certificatesDir}/etcd/${name}`,
-  );
-  return { endpoints: [LOCAL_URL], caFile: caFile!, certFile: certFile!, keyFile: keyFile! };
+  const directory = `${certificatesDir}/etcd`;
+  return {
+    endpoints: [LOCAL_URL],
+    caFile: `${directory}/ca.crt`,
+    certFile: `${directory}/healthcheck-client.crt`,
+    keyFile: `${directory}/healthcheck-client.key`,
+  };
 }
 
 /** Stands for the member of a new host until the data shows its settings. An old member with one of its addresses is gone. */
@@ -131,17 +136,22 @@ export async function readNewHostMember(): Promise<LocalMember> {
 
 /** Receives the database of the source in a scratch file, and plans the control plane from it. */
 export class ControlPlanePlanner {
+  readonly #options: ControlPlaneOptions;
   readonly #context: RecoverContext;
   readonly #scratch: Scratch;
   #file: ScratchFile | undefined;
 
-  constructor(context: RecoverContext) {
+  constructor(options: ControlPlaneOptions, context: RecoverContext) {
+    this.#options = options;
     this.#context = context;
     this.#scratch = createScratch(scratchDirectory(context.config), { encrypted: true });
   }
 
   readonly sink: DatabaseSink = {
-    write: async (block) => (this.#file ??= await this.#scratch.create()).append(block),
+    write: async (block) => {
+      this.#file ??= await this.#scratch.create();
+      return this.#file.append(block);
+    },
     restart: () => this.close(),
   };
 
@@ -151,13 +161,11 @@ export class ControlPlanePlanner {
   }
 
   /** @throws WardenError `refused` */
-  async plan(
-    member: LocalMember,
-    source: FixedSource,
-    options: ControlPlaneOptions,
-    lostHosts: readonly string[],
-  ): Promise<PlannedControlPlane> {
-    const [context, file] = [this.#context, this.#file!];
+  async plan(member: LocalMember, source: FixedSource, lostHosts: readonly string[]): Promise<PlannedControlPlane> {
+    const options = this.#options;
+    const context = this.#context;
+    const file = this.#file;
+    if (file === undefined) throw new TypeError('the control plane is planned before its data was read');
     const { signal, inputs } = context;
     context.progress({ step: 'look', message: 'planning the control plane' });
     if (options.address !== undefined && isIP(options.address) === 0)
@@ -234,10 +242,11 @@ export const INSTALL_STEP: StepWork<RebuildJournal> = {
   async run(journal, { signal }) {
     const paths = await installFiles(savedFilesOf(journal));
     await mkdir(MANIFESTS, { recursive: true, mode: 0o755 });
+    const { manifests } = recordedIn(journal.rebuild, 'controlPlane');
     for (const pod of PODS.toReversed()) {
       const path = heldPathOf(pod);
       await keepOriginal(journal, path);
-      await writeEdit({ path, text: journal.rebuild.controlPlane!.manifests[pod] }, signal);
+      await writeEdit({ path, text: manifests[pod] }, signal);
       await chmod(path, 0o600);
     }
     await runCommand('systemctl', ['enable', 'kubelet'], signal);
@@ -249,8 +258,9 @@ export const INSTALL_STEP: StepWork<RebuildJournal> = {
 export const REGISTER_STEP: StepWork<RebuildJournal> = {
   title: 'wait for the Node of this host, and mark it as a control-plane node',
   async run({ rebuild }, { signal }) {
-    await registerControlPlane(rebuild.controlPlane!, { timeoutMs: START_TIMEOUT_MS, signal });
-    return [`${rebuild.controlPlane!.name} is a control-plane node`];
+    const controlPlane = recordedIn(rebuild, 'controlPlane');
+    await registerControlPlane(controlPlane, { timeoutMs: START_TIMEOUT_MS, signal });
+    return [`${controlPlane.name} is a control-plane node`];
   },
 };
 

@@ -211,26 +211,33 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
     throw unrelatedRefusal(endpoint, { ...target, kind: 'unrelated', predecessor: member.identity?.clusterId }, member);
   await renewAccount(journal, target.succession, context);
   const deadlineMs = performance.now() + context.waitMs;
-  for (let failures = 0; ; await wait(POLL_MS, signal)) {
+  let failures = 0;
+  for (;;) {
     try {
-      const { members } = await probeCluster(accessAt(context, endpoint), { signal });
-      const isOwn = ({ peerUrls }: (typeof members)[number]): boolean => peerUrls.some((url) => member.peerUrls.includes(url));
-      const pending = members.find((each) => (!each.started || each.learner) && !isOwn(each));
-      if (pending !== undefined && !members.some(isOwn)) {
-        const name = pending.name || hostOf(pending.peerUrls[0] ?? '');
-        if (performance.now() > deadlineMs)
-          throw new WardenError('timeout', `${name} did not finish joining`, {
-            hint: `finish its \`recover --join\`, or remove it with \`${command('etcd-warden', 'member', 'list')}\` and \`member remove\``,
-          });
-        context.progress({ step: 'join', message: `waiting until ${name} has joined` });
-        failures = 0;
-        continue;
-      }
-      return await addAndPromote(journal, context);
+      const name = await findOtherJoiner(journal, context);
+      if (name === undefined) return await addAndPromote(journal, context);
+      if (performance.now() > deadlineMs)
+        throw new WardenError('timeout', `${name} did not finish joining`, {
+          hint: `finish its \`recover --join\`, or remove it with \`${command('etcd-warden', 'member', 'list')}\` and \`member remove\``,
+        });
+      context.progress({ step: 'join', message: `waiting until ${name} has joined` });
+      failures = 0;
     } catch (error) {
-      if (!(error instanceof WardenError) || !TRANSIENT_CODES.has(error.code) || ++failures > MAX_FAILURES) throw error;
+      failures++;
+      const isTransient = error instanceof WardenError && TRANSIENT_CODES.has(error.code);
+      if (!isTransient || failures > MAX_FAILURES) throw error;
     }
+    await wait(POLL_MS, signal);
   }
+}
+
+/** Returns the name of a member that has to finish joining before this host can be added. */
+async function findOtherJoiner({ member, joining }: JoinJournal, context: RecoverContext): Promise<string | undefined> {
+  const { members } = await probeCluster(accessAt(context, joining.endpoint), { signal: context.signal });
+  const isAlreadyAdded = members.some(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url)));
+  const pending = members.find(({ started, learner }) => !started || learner);
+  if (isAlreadyAdded || pending === undefined) return undefined;
+  return pending.name || hostOf(pending.peerUrls[0] ?? '');
 }
 
 async function addAndPromote(journal: JoinJournal, context: RecoverContext): Promise<StepNote[]> {

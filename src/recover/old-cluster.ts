@@ -40,7 +40,7 @@ export interface Reads {
   readonly quorum: { readonly view: ClusterView; readonly access: ClusterAccess } | undefined;
 }
 
-/** Asks each address only once, because every host that is off costs a timeout. */
+/** Queries each address only once, because every host that is off costs a timeout. */
 export class AddressProbe {
   readonly #context: RecoverContext;
   readonly #member: LocalMember;
@@ -66,7 +66,7 @@ export class AddressProbe {
   }
 
   /** Probes the configured endpoints and these members, and returns everything that has responded so far. */
-  async sight(members: readonly Pick<ListedMember, 'peerUrls' | 'clientUrls'>[]): Promise<Sighting[]> {
+  async probeMembers(members: readonly Pick<ListedMember, 'peerUrls' | 'clientUrls'>[]): Promise<Sighting[]> {
     const { signal, cluster } = this.#context;
     for (const url of [...this.#access.endpoints, ...members.flatMap((member) => this.clientUrlsOf(member))])
       if (!this.#sightings.has(url))
@@ -80,19 +80,29 @@ export class AddressProbe {
     return found.filter((each) => each !== undefined);
   }
 
+  /** Returns what has responded so far, at the configured endpoints and at all probed addresses. */
+  responses(): Promise<Sighting[]> {
+    return this.probeMembers([]);
+  }
+
   get access(): ClusterAccess {
     return this.#access;
   }
 
   /** Returns what responds at one of these addresses, whatever its IDs are. */
   async sightingAt(clientUrls: readonly string[]): Promise<Sighting | undefined> {
-    await this.sight([{ peerUrls: [], clientUrls }]);
+    await this.probeMembers([{ peerUrls: [], clientUrls }]);
+    const [first] = await this.#responsesAt(clientUrls);
+    return first;
+  }
+
+  async #responsesAt(clientUrls: readonly string[]): Promise<Sighting[]> {
     const found = await Promise.all(clientUrls.flatMap((url) => this.#sightings.get(url) ?? []));
-    return found.find((each) => each !== undefined);
+    return found.filter((each) => each !== undefined);
   }
 
   /** Hosts that were restored with etcdutl's defaults all have one member ID. Only the local address is certainly this member. */
-  async withoutNamesakes(sightings: readonly Sighting[]): Promise<Sighting[]> {
+  async withoutDuplicatesOfSelf(sightings: readonly Sighting[]): Promise<Sighting[]> {
     const own = await this.#sightings.get(this.#member.localUrl);
     const hasOwnIds = ({ clusterId, memberId }: Sighting): boolean => clusterId === own?.clusterId && memberId === own.memberId;
     return sightings.filter((each) => each === own || own?.status === undefined || !hasOwnIds(each));
@@ -100,7 +110,7 @@ export class AddressProbe {
 
   /** Returns the records that any responding cluster has. */
   async successions(): Promise<Succession[]> {
-    return mergeSuccessions((await this.sight([])).flatMap(({ records = [] }) => records));
+    return mergeSuccessions((await this.responses()).flatMap(({ records = [] }) => records));
   }
 
   /** @returns an empty list if the member does not report it */
@@ -118,20 +128,7 @@ export class AddressProbe {
   }
 
   async describe(clusterId: string | undefined, members: readonly ListedMember[]): Promise<OldCluster> {
-    const sightings = await this.sight(members);
-    const stateOf = async (member: ListedMember): Promise<OldMember['state']> => {
-      if (this.isSelf(member)) return 'self';
-      const isOfCluster = (each: Sighting): boolean => each.clusterId === clusterId || each.memberId === hex(member.id);
-      const there = (await Promise.all(this.clientUrlsOf(member).flatMap((url) => this.#sightings.get(url) ?? []))).flatMap(
-        (one) => one ?? [],
-      );
-      const own = [...sightings.filter((each) => isOfCluster(each) && each.memberId === hex(member.id)), ...there.filter(isOfCluster)];
-      if (own.length > 0) return own.some(({ status }) => status !== undefined) ? 'responds' : 'listens';
-      if (there.length > 0) return 'replaced';
-      const ports = await Promise.all(member.peerUrls.flatMap((url) => this.#ports.get(url) ?? []));
-      if (ports.includes('open')) return (await this.#fetchClaim(member.peerUrls[0]!)) === undefined ? 'listens' : 'replaced';
-      return ports.length > 0 && ports.every((port) => port === 'refused') ? 'stopped' : 'unknown';
-    };
+    const sightings = await this.probeMembers(members);
     const described = await Promise.all(
       members.map(async (member) => ({
         id: hex(member.id),
@@ -139,27 +136,50 @@ export class AddressProbe {
         peerUrls: member.peerUrls,
         clientUrls: this.isSelf(member) ? member.clientUrls : this.clientUrlsOf(member),
         learner: member.learner,
-        state: await stateOf(member),
+        state: await this.#probeState(member, clusterId, sightings),
       })),
     );
     return { clusterId, members: described.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })) };
   }
 
+  async #probeState(member: ListedMember, clusterId: string | undefined, sightings: readonly Sighting[]): Promise<OldMember['state']> {
+    if (this.isSelf(member)) return 'self';
+
+    // The member is whatever has its ID, or responds at its address with the ID of its cluster.
+    const hasItsId = ({ memberId }: Sighting): boolean => memberId === hex(member.id);
+    const atAddress = await this.#responsesAt(this.clientUrlsOf(member));
+    const matching = [...sightings.filter(hasItsId), ...atAddress.filter((each) => each.clusterId === clusterId || hasItsId(each))];
+    if (matching.some(({ status }) => status !== undefined)) return 'responds';
+    if (matching.length > 0) return 'listens';
+    if (atAddress.length > 0) return 'replaced';
+
+    // No client port responds. An open peer port is either the member, or another recovery that serves its claim.
+    const ports = await Promise.all(member.peerUrls.flatMap((url) => this.#ports.get(url) ?? []));
+    const [peerUrl] = member.peerUrls;
+    if (peerUrl === undefined || ports.length === 0) return 'unknown';
+    if (ports.includes('open')) {
+      const claim = await this.#fetchClaim(peerUrl);
+      return claim === undefined ? 'listens' : 'replaced';
+    }
+    return ports.every((port) => port === 'refused') ? 'stopped' : 'unknown';
+  }
+
   /** Returns the access to the members of this cluster that respond. */
   async accessTo(clusterId: string | undefined): Promise<ClusterAccess | undefined> {
-    const sightings = await this.withoutNamesakes(await this.sight([]));
+    const sightings = await this.withoutDuplicatesOfSelf(await this.responses());
     const endpoints = sightings.flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
     return endpoints.length === 0 ? undefined : accessThrough(this.#access, [...new Set(endpoints)]);
   }
 
   #fetchClaim(peerUrl: string): Promise<Claim | undefined> {
-    if (!this.#claims.has(peerUrl)) this.#claims.set(peerUrl, fetchClaim(peerUrl, this.#context.signal));
-    return this.#claims.get(peerUrl)!;
+    const claim = this.#claims.get(peerUrl) ?? fetchClaim(peerUrl, this.#context.signal);
+    this.#claims.set(peerUrl, claim);
+    return claim;
   }
 
   /** Describes clusters that an earlier observation has listed, as they are now. */
   async describeAgain(clusters: readonly OldCluster[]): Promise<OldCluster[]> {
-    await this.sight(clusters.flatMap(({ members }) => members));
+    await this.probeMembers(clusters.flatMap(({ members }) => members));
     return Promise.all(clusters.map(({ clusterId, members }) => this.describe(clusterId, members.map(listedOf))));
   }
 
@@ -169,7 +189,7 @@ export class AddressProbe {
     return {
       clusters,
       reads,
-      running: (await this.sight([])).map(({ clusterId, endpoint, records }) => ({
+      running: (await this.responses()).map(({ clusterId, endpoint, records }) => ({
         clusterId,
         endpoint,
         isIdentified: records !== undefined,
@@ -184,17 +204,21 @@ export class AddressProbe {
     const [found, own] = await Promise.all([this.#probeResponding(cluster), this.#readOwnMember(cluster)]);
     const reads = (found?.view.members ?? []).flatMap(({ id, name, reachable, learner, readMs, error }): Read[] => {
       const member = cluster.members.find((each) => each.id === hex(id))?.name ?? name;
-      return reachable && !learner ? [readOf(member, readMs === undefined ? (error ?? { code: 'timeout', message: '' }) : undefined)] : [];
+      if (!reachable || learner) return [];
+      if (readMs !== undefined) return [{ member, outcome: 'ok' }];
+      return [failedReadOf(member, error ?? { code: 'timeout', message: '' })];
     });
     return { reads: [...reads, ...own], quorum: found?.view.quorum === true ? found : undefined };
   }
 
   async #probeResponding({ clusterId, members }: OldCluster): Promise<Reads['quorum']> {
     const { signal } = this.#context;
-    const statuses = (await this.sight([])).flatMap((each) => (each.clusterId === clusterId ? (each.status ?? []) : []));
+    const statuses = (await this.responses()).flatMap((each) => (each.clusterId === clusterId ? (each.status ?? []) : []));
     const responding = new Set(statuses.filter(({ role }) => role !== 'learner').map(({ memberId }) => memberId));
     const all = await this.accessTo(clusterId);
-    if (all === undefined || (statuses.every(({ leader }) => leader === 0n) && responding.size < majorityOf(members))) return undefined;
+    const hasLeader = statuses.some(({ leader }) => leader !== 0n);
+    const mayHaveQuorum = hasLeader || responding.size >= majorityOf(members);
+    if (all === undefined || !mayHaveQuorum) return undefined;
     // A member that started on an empty directory can be a cluster of its own, with the same ID.
     const others = statuses.filter(({ memberId }) => hex(memberId) !== members.find(({ state }) => state === 'self')?.id);
     const endpoints = others.map(({ endpoint }) => endpoint);
@@ -222,12 +246,11 @@ export class AddressProbe {
     const result = await withMember(this.#access, url, (client) => client.linearizableRead(signal)).catch(errorDetails);
     signal.throwIfAborted();
     // A member that has begun to serve since its status was requested is part of a quorum that this run has not examined.
-    return readOf(name, typeof result === 'number' ? { code: 'failed', message: 'it has only just started' } : result);
+    return failedReadOf(name, typeof result === 'number' ? { code: 'failed', message: 'it has only just started' } : result);
   }
 }
 
-function readOf(member: string, error: ErrorDetails | undefined): Read {
-  if (error === undefined) return { member, outcome: 'ok' };
+function failedReadOf(member: string, error: ErrorDetails): Read {
   return NO_QUORUM_CODES.has(error.code)
     ? { member, outcome: 'no-quorum' }
     : { member, outcome: 'unknown', reason: error.message, hint: error.hint };

@@ -13,7 +13,7 @@ import type { RecoverContext } from './context.ts';
 import { withControlPlane } from './control-plane.ts';
 import { decide, type Plan } from './decide/decide.ts';
 import { joinStartOf } from './decide/join.ts';
-import { isUnreachable } from './decide/members.ts';
+import { isUnreachable, ownClusterOf } from './decide/members.ts';
 import type { Command, Facts, GatheredFacts, HostFacts, Observation } from './decide/types.ts';
 import { compareWithMember } from './history.ts';
 import { listOldData } from './host/old-data.ts';
@@ -69,10 +69,10 @@ export interface Findings {
   probe?: AddressProbe;
 }
 
-/** Returns a finding that the decision has requested on its way to the plan. */
-export function gathered<Name extends keyof Findings>(findings: Findings, name: Name): NonNullable<Findings[Name]> {
-  const found = findings[name];
-  if (found === undefined) throw new TypeError(`the plan was made without its ${name}`);
+/** Returns something that the decision has relied on, on its way to the plan. */
+export function gathered<Known, Name extends keyof Known & string>(known: Known, name: Name): NonNullable<Known[Name]> {
+  const found = known[name];
+  if (found === undefined || found === null) throw new TypeError(`the plan was made without its ${name}`);
   return found;
 }
 
@@ -132,55 +132,80 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, con
 type Gatherers = { readonly [Name in keyof GatheredFacts]: (facts: Facts) => Promise<GatheredFacts[Name]> };
 
 function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverContext): Gatherers {
-  const { member, journal, command } = request;
   const { recorded } = findings;
   let targetDeadlineMs: number | undefined;
   return {
     async situation() {
-      const found = await readSituation(member, recorded, context);
+      const found = await readSituation(request.member, recorded, context);
       findings.probe = found.probe;
-      return (findings.situation = (await request.fromCluster?.refine(found)) ?? found);
+      findings.situation = (await request.fromCluster?.refine(found)) ?? found;
+      return findings.situation;
     },
-    superseded: () => observeSuperseded(journal!, findings, context),
-    successor: () => observeSuccessor(journal!, recorded, context),
-    history: () => compareHistories(findings.situation!, context),
-    writes: (facts) => watchWrites(facts, request, findings, context),
-    async diagnosis() {
-      if (request.fromCluster !== undefined) return request.fromCluster.diagnosis;
-      const options = { keyPrefix: context.cluster.keyPrefix, view: findings.situation?.quorum?.view };
-      const { cause } = request.instance === undefined ? {} : await diagnoseHost(request.instance, context.signal, options);
-      return {
-        fault: cause === undefined || cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code) ? undefined : cause,
-        isDataGone: cause?.gone.data === true,
-      };
-    },
-    async health() {
-      const { quorum, probe } = findings.situation!;
-      const own = quorum!.view.members.find((each) => probe.isSelf(each));
-      findings.replacement = await openLocalReplace(
-        { ...(await newJournal(member, [], context.now())), mode: 'repair' },
-        // A member that is not listed, or has never started, has no old entry to remove. etcd keeps running on deleted files.
-        { endpoints: quorum!.access.endpoints, isListed: own?.started === true, degraded: request.degraded, healthy: !member.hasData },
-        context,
-      );
-      return healthOf(findings.replacement.task.preview, own !== undefined);
-    },
+    superseded: () => observeSuperseded(gathered(request, 'journal'), findings, context),
+    successor: () => observeSuccessor(gathered(request, 'journal'), recorded, context),
+    history: () => compareHistories(gathered(findings, 'situation'), context),
+    writes: (facts) => watchWrites(facts, knownRevisionOf(request, findings), context),
+    diagnosis: () => diagnose(request, findings, context),
+    health: () => checkMemberHealth(request, findings, context),
     async source() {
-      findings.proposal = await proposeRebuild(findings.situation!, request.rebuild!, context);
+      findings.proposal = await proposeRebuild(gathered(findings, 'situation'), gathered(request, 'rebuild'), context);
       return findings.proposal.origin;
     },
     async target({ target, situation }) {
       if (target !== undefined) await wait(POLL_MS, context.signal);
       targetDeadlineMs ??= performance.now() + TARGET_GRACE_MS;
-      const start = joinStartOf(journal, command.joinHost);
-      const joiner = start === 'new' ? member : journal!.member;
-      const { members } = situation?.clusters[0] ?? (journal?.mode === 'rebuild' ? journal.rebuild.clusters[0]! : { members: [] });
-      const endpoint =
-        start === 'resume' && journal?.mode === 'join' ? journal.joining.endpoint : endpointOf(command.joinHost, joiner, members);
+      const { joiner, endpoint } = resolveJoin(request, situation);
       const found = await probeTarget(endpoint, joiner, (situation ?? recorded).successions, context);
       return { ...found, isFinal: performance.now() > targetDeadlineMs };
     },
   };
+}
+
+async function diagnose(
+  { fromCluster, instance }: PlanRequest,
+  { situation }: Findings,
+  context: RecoverContext,
+): Promise<GatheredFacts['diagnosis']> {
+  if (fromCluster !== undefined) return fromCluster.diagnosis;
+  const options = { keyPrefix: context.cluster.keyPrefix, view: situation?.quorum?.view };
+  const { cause } = instance === undefined ? {} : await diagnoseHost(instance, context.signal, options);
+  if (cause === undefined) return { fault: undefined, isDataGone: false };
+  const isFixedByRecovery = cause.gone.data || cause.gone.members || NO_FAULT.has(cause.code);
+  return { fault: isFixedByRecovery ? undefined : cause, isDataGone: cause.gone.data };
+}
+
+/** Opens a replacement of the member, whose preview has the diagnosis. A repair then runs it. */
+async function checkMemberHealth(
+  { member, degraded }: PlanRequest,
+  findings: Findings,
+  context: RecoverContext,
+): Promise<GatheredFacts['health']> {
+  const situation = gathered(findings, 'situation');
+  const { view, access } = gathered(situation, 'quorum');
+  const own = view.members.find((each) => situation.probe.isSelf(each));
+  const journal = await newJournal(member, [], context.now());
+  const options = {
+    endpoints: access.endpoints,
+    // A member that is not listed, or has never started, has no old entry to remove.
+    isListed: own?.started === true,
+    degraded,
+    // Replace a member without data even if it is healthy: etcd keeps running on deleted files.
+    healthy: !member.hasData,
+  };
+  findings.replacement = await openLocalReplace({ ...journal, mode: 'repair' }, options, context);
+  return healthOf(findings.replacement.task.preview, own !== undefined);
+}
+
+/** Returns the member as it was before any unfinished run, and the client URL that `--join` means. */
+function resolveJoin(request: PlanRequest, situation: Facts['situation']): { readonly joiner: LocalMember; readonly endpoint: string } {
+  const { member, journal, command } = request;
+  const start = joinStartOf(journal, command.joinHost);
+  const joiner = start === 'new' ? member : gathered(request, 'journal').member;
+  if (start === 'resume' && journal?.mode === 'join') return { joiner, endpoint: journal.joining.endpoint };
+  const rebuild = journal?.mode === 'rebuild' ? journal.rebuild : undefined;
+  const listing = situation ?? rebuild;
+  const oldMembers = listing === undefined ? [] : ownClusterOf(listing).members;
+  return { joiner, endpoint: endpointOf(command.joinHost, joiner, oldMembers) };
 }
 
 async function observeSuperseded(journal: SavedJournal, findings: Findings, given: RecoverContext): Promise<Observation> {
@@ -189,9 +214,8 @@ async function observeSuperseded(journal: SavedJournal, findings: Findings, give
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(journal.member, context);
   const clusters = await probe.describeAgain(journal.rebuild.clusters);
-  const old = clusters[0]!;
   findings.probe = probe;
-  const { reads } = await probe.readThrough(old);
+  const { reads } = await probe.readThrough(ownClusterOf({ clusters }));
   return probe.observe(clusters, reads, { ...findings.recorded, successions: [...journal.earlier, ...findings.recorded.successions] });
 }
 
@@ -207,21 +231,25 @@ async function compareHistories(situation: Situation, { cluster, signal }: Recov
   return { differs: undefined };
 }
 
-/** A store that shows nothing proves nothing, so this only ever adds a refusal. */
-async function watchWrites(
-  { situation, superseded }: Facts,
-  { journal }: PlanRequest,
-  findings: Findings,
-  context: RecoverContext,
-): Promise<GatheredFacts['writes']> {
+/** Returns the revision that the cluster of this host is known to have reached. */
+function knownRevisionOf({ journal }: PlanRequest, { situation }: Findings): bigint {
+  if (situation !== undefined) return situation.revision;
+  return journal?.mode === 'rebuild' ? BigInt(journal.rebuild.revision ?? 0) : 0n;
+}
+
+/** Watches the stores for new data of unreachable members. A store that shows nothing proves nothing, so this only adds refusals. */
+async function watchWrites(facts: Facts, knownRevision: bigint, context: RecoverContext): Promise<GatheredFacts['writes']> {
   const { catalog, stores } = context.inputs;
-  const { clusters, reads } = (situation ?? superseded)!;
-  const all = [...clusters, ...(situation?.stored === undefined ? [] : [situation.stored])];
-  const known = findings.situation?.revision ?? BigInt((journal?.mode === 'rebuild' ? journal.rebuild.revision : undefined) ?? 0);
-  for (const { clusterId, members } of reads.some(({ outcome }) => outcome === 'ok') ? all.slice(1) : all) {
-    if (catalog === undefined || clusterId === undefined || !members.some(isUnreachable)) continue;
-    const isOwn = clusterId === clusters[0]!.clusterId;
-    const writes = await watchStoredWrites(stores, { cluster: catalog.cluster, clusterId, revision: isOwn ? known : 0n }, context);
+  if (catalog === undefined) return { writing: undefined };
+  const observed = facts.situation ?? gathered(facts, 'superseded');
+  // With a quorum, the cluster of this host is expected to write.
+  const hasQuorum = observed.reads.some(({ outcome }) => outcome === 'ok');
+  const watched = hasQuorum ? observed.clusters.slice(1) : [...observed.clusters];
+  if (facts.situation?.stored !== undefined) watched.push(facts.situation.stored);
+  for (const { clusterId, members } of watched) {
+    if (clusterId === undefined || !members.some(isUnreachable)) continue;
+    const since = clusterId === ownClusterOf(observed).clusterId ? knownRevision : 0n;
+    const writes = await watchStoredWrites(stores, { cluster: catalog.cluster, clusterId, revision: since }, context);
     if (writes.state !== 'writing') continue;
     const { kind, store, revision } = writes.newest;
     const what = kind === 'backup' ? 'a backup' : 'its change log';

@@ -18,6 +18,7 @@ import { prepareRestore } from '../restore/prepare.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
 import { rebuildOrder } from './decide/order.ts';
+import { recordedIn } from './decide/progress.ts';
 import { listOldData, type MovedData, putOldDataBack } from './host/old-data.ts';
 import { enterPrivateAddress, leavePrivateAddress } from './host/private-address.ts';
 import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
@@ -163,7 +164,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
   // After a kill, etcd may be running at an earlier private address.
   if (await service.isStarted(signal)) await service.stop(signal);
   const access = await enterPrivateAddress(journal, context);
-  const compareRecord = journal.restoreRecord!;
+  const compareRecord = recordedIn(journal, 'restoreRecord');
   let result: RestoredCheck;
   let freed: readonly string[] = [];
   try {

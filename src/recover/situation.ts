@@ -2,9 +2,8 @@
 import { acceptedClusterIds } from '../catalog/history/generations.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
-import { mergeSuccessions, supersededBy } from '../format/succession.ts';
+import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { valueOf } from '../platform/settings.ts';
 import { isEligible } from '../restore/choose-backup.ts';
@@ -12,13 +11,17 @@ import { type DataDirectory, inspectDataDir } from '../member-data/inspect.ts';
 import { parseInitialCluster } from '../restore-build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
 import type { Sighting } from '../succession/sightings.ts';
+import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
 import { othersOf } from './decide/members.ts';
-import type { OldCluster, OldMember, SituationFacts } from './decide/types.ts';
+import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { AddressProbe, type Reads, type Recorded } from './old-cluster.ts';
+
+/** An etcd without data starts at this revision. */
+const EMPTY_REVISION = 1n;
 
 export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;
@@ -34,105 +37,180 @@ export interface Situation extends SituationFacts, Reads {
   readonly revision: bigint;
 }
 
+/** What names the cluster and its members, before any of them responds. */
+interface Evidence extends Pick<Situation, 'member' | 'disk'> {
+  readonly newestBackup: Backup | undefined;
+  readonly membersOnDisk: readonly ListedMember[];
+  /** Empty if the disk has reached that backup, which is then not read. */
+  readonly membersInBackup: readonly ListedMember[];
+  readonly configuredMembers: readonly ListedMember[];
+}
+
+interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
+  readonly successions: readonly Succession[];
+}
+
 export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
-  const { signal, progress, inputs } = context;
-  progress({ step: 'look', message: 'probing the members' });
+  context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
-  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
-  signal.throwIfAborted();
-  const onDisk = (disk?.summary.members ?? []).map(listedFrom);
-  const backup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
-  const diskRevision = (disk?.summary.head.revision ?? 0n) + BigInt(disk?.log?.entries.length ?? 0);
-  const isExplained = (clusterId: string | undefined, revision: bigint): boolean =>
-    backup === undefined || (backup.manifest.clusterId === clusterId && BigInt(backup.manifest.revision) <= revision);
-  const [inBackup, configured] = await Promise.all([
-    backup === undefined || isExplained(member.identity?.clusterId, diskRevision) ? [] : readMembersOf(backup, context),
-    readConfiguredPeers(member, signal),
-    // The dead hosts time out meanwhile.
-    probe.sight(onDisk),
-  ]);
-  const seen = await probe.sight([...inBackup, ...configured]);
-  const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
-  const running = await chooseCluster(member, await probe.withoutNamesakes(seen), { probe, successions });
-  const clusterId = running?.clusterId ?? member.identity?.clusterId ?? backup?.manifest.clusterId;
-  const fallback = clusterId === backup?.manifest.clusterId && inBackup.length > 0 ? inBackup : configured;
-  const current = await probe.describe(clusterId, [running?.members ?? [], onDisk].find(({ length }) => length > 0) ?? fallback);
-  const sightings = (await probe.sight([])).filter((each) => each.clusterId === clusterId);
-  const reported = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), 0n);
-  const isOwnDisk = clusterId === member.identity?.clusterId;
-  const localRevision = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision;
-  // The disk gives only an estimate, because some raft entries create no revision.
-  const isAhead = (isOwnDisk || member.identity === undefined) && localRevision === undefined && diskRevision > reported;
-  const revision = isAhead ? diskRevision : reported;
-  const isSuperseded =
-    backup !== undefined && clusterId !== undefined && supersededBy(successions, backup.manifest.clusterId) === clusterId;
-  const isRestored =
-    clusterId !== backup?.manifest.clusterId &&
-    (inputs.catalog?.everyRestore ?? inputs.catalog?.acceptances ?? []).some((each) => each.clusterId === clusterId);
-  const stored =
-    backup === undefined || isSuperseded || isExplained(clusterId, revision)
-      ? undefined
-      : {
-          ...(await probe.describe(backup.manifest.clusterId, inBackup)),
-          backupId: backup.id,
-          revision: BigInt(backup.manifest.revision),
-          isRestored,
-        };
+  const evidence = await readEvidence(member, probe, context);
+  const cluster = await identifyCluster(evidence, recorded, probe);
+  const { current, sightings } = cluster;
+  const revisions = revisionsOf(evidence, cluster);
+  const stored = await probeStoredCluster(evidence, { ...cluster, revision: revisions.highest }, probe, context);
   const { reads, quorum } = await probe.readThrough(current);
-  const own =
-    disk === undefined || !isOwnDisk
-      ? undefined
-      : {
-          revision: disk.summary.head.revision,
-          isIntact: disk.log !== undefined && disk.warnings.length === 0,
-          differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
-        };
-  const unlisted = await describeUnlisted([...configured, ...inBackup], { member, probe, current });
+  const own = await checkOwnDisk(evidence, current, context);
+  const unlisted = await probeUnlisted(evidence, current, probe);
+  const observed = await probe.observe([current], reads, recorded);
+
+  const servesData = revisions.local !== undefined && revisions.local > EMPTY_REVISION;
   return {
-    ...(await probe.observe([current], reads, recorded)),
+    ...observed,
     stored,
     unlisted,
     twins: unlisted.filter(({ state }) => state === 'responds'),
     own,
-    displaced: isOwnDisk ? undefined : displacedDataOf({ member, disk, current }, inputs.catalog),
-    reported,
-    runsOnDeletedFiles: !member.hasData && (localRevision ?? 0n) > 1n,
-    hasAlarm: (quorum?.view.alarms.length ?? 0) > 0,
+    displaced: displacedDataOf(evidence, current, context.inputs.catalog),
+    reported: revisions.reported,
+    runsOnDeletedFiles: servesData && !member.hasData,
+    hasAlarm: quorum !== undefined && quorum.view.alarms.length > 0,
     member,
     probe,
-    disk,
+    disk: evidence.disk,
     current,
     sightings,
     quorum,
-    revision,
+    revision: revisions.highest,
+  };
+}
+
+async function readEvidence(member: LocalMember, probe: AddressProbe, context: RecoverContext): Promise<Evidence> {
+  const { signal, inputs } = context;
+  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+  signal.throwIfAborted();
+  const membersOnDisk = (disk?.summary.members ?? []).map(listedFrom);
+  const newestBackup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
+  const needsBackup = newestBackup !== undefined && !hasReached(newestBackup, member.identity?.clusterId, estimatedRevisionOf(disk));
+  const [membersInBackup, configuredMembers] = await Promise.all([
+    needsBackup ? readMembersOf(newestBackup, context) : [],
+    readConfiguredPeers(member, signal),
+    // Start these probes now, so that the dead hosts time out meanwhile.
+    probe.probeMembers(membersOnDisk),
+  ]);
+  return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers };
+}
+
+/** Finds the cluster of this host. Running members know it best, then the disk, then the newest backup. */
+async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: AddressProbe): Promise<IdentifiedCluster> {
+  const { member, newestBackup, membersInBackup, configuredMembers } = evidence;
+  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers]);
+  const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
+  const responding = await fetchClusters(await probe.withoutDuplicatesOfSelf(seen), probe);
+  const running = chooseCluster(member, responding, { probe, successions });
+
+  const clusterId = running?.clusterId ?? member.identity?.clusterId ?? newestBackup?.manifest.clusterId;
+  const current = await probe.describe(clusterId, bestMemberList(clusterId, running, evidence));
+  const responses = await probe.responses();
+  return { current, sightings: responses.filter((each) => each.clusterId === clusterId), successions };
+}
+
+function bestMemberList(
+  clusterId: string | undefined,
+  running: RespondingCluster | undefined,
+  evidence: Evidence,
+): readonly ListedMember[] {
+  const { newestBackup, membersOnDisk, membersInBackup, configuredMembers } = evidence;
+  if (running !== undefined && running.members.length > 0) return running.members;
+  if (membersOnDisk.length > 0) return membersOnDisk;
+  if (clusterId === newestBackup?.manifest.clusterId && membersInBackup.length > 0) return membersInBackup;
+  return configuredMembers;
+}
+
+interface Revisions {
+  /** Undefined if the member of this host reports no status. */
+  readonly local: bigint | undefined;
+  /** The highest one that a member reports. */
+  readonly reported: bigint;
+  /** Includes the disk of this host. */
+  readonly highest: bigint;
+}
+
+function revisionsOf({ member, disk }: Evidence, { current, sightings }: IdentifiedCluster): Revisions {
+  const local = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision;
+  const reported = maxOf(0n, ...sightings.flatMap(({ status }) => status?.revision ?? []));
+  const isForeignDisk = member.identity !== undefined && member.identity.clusterId !== current.clusterId;
+  if (isForeignDisk || local !== undefined) return { local, reported, highest: reported };
+  return { local, reported, highest: maxOf(reported, estimatedRevisionOf(disk)) };
+}
+
+/** The disk gives only an estimate, because some raft entries create no revision. */
+function estimatedRevisionOf(disk: DataDirectory | undefined): bigint {
+  if (disk === undefined) return 0n;
+  return disk.summary.head.revision + BigInt(disk.log?.entries.length ?? 0);
+}
+
+/** Whether the backup is of this cluster, and not beyond this revision. */
+function hasReached({ manifest }: Backup, clusterId: string | undefined, revision: bigint): boolean {
+  return manifest.clusterId === clusterId && BigInt(manifest.revision) <= revision;
+}
+
+/** Probes the cluster of the newest backup, unless the cluster of this host continues or supersedes it. */
+async function probeStoredCluster(
+  { newestBackup, membersInBackup }: Evidence,
+  { current: { clusterId }, successions, revision }: IdentifiedCluster & Pick<Situation, 'revision'>,
+  probe: AddressProbe,
+  { inputs: { catalog } }: RecoverContext,
+): Promise<StoredCluster | undefined> {
+  if (newestBackup === undefined || hasReached(newestBackup, clusterId, revision)) return undefined;
+  const { id, manifest } = newestBackup;
+  const isSuperseded = clusterId !== undefined && supersededBy(successions, manifest.clusterId) === clusterId;
+  if (isSuperseded) return undefined;
+
+  const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
+  const isRestored = clusterId !== manifest.clusterId && restores.some((each) => each.clusterId === clusterId);
+  const cluster = await probe.describe(manifest.clusterId, membersInBackup);
+  return { ...cluster, backupId: id, revision: BigInt(manifest.revision), isRestored };
+}
+
+/** @returns undefined if this host has no readable database of that cluster */
+async function checkOwnDisk(
+  { member, disk }: Evidence,
+  { clusterId }: OldCluster,
+  { inputs, signal }: RecoverContext,
+): Promise<DiskFacts | undefined> {
+  if (disk === undefined || clusterId !== member.identity?.clusterId) return undefined;
+  return {
+    revision: disk.summary.head.revision,
+    isIntact: disk.log !== undefined && disk.warnings.length === 0,
+    differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
   };
 }
 
 /** Hosts that lost their data can form a new cluster that lists this host, whose disk then has the only real data. */
-function displacedDataOf(
-  { member, disk, current }: Pick<Situation, 'member' | 'disk' | 'current'>,
-  catalog: Catalog | undefined,
-): Situation['displaced'] {
+function displacedDataOf({ member, disk }: Evidence, current: OldCluster, catalog: Catalog | undefined): Situation['displaced'] {
   // A StatefulSet's recovery compares all volumes itself.
   if (disk === undefined || member.identity === undefined || member.pod !== undefined) return undefined;
   const started = disk.summary.members.filter(({ clientUrls }) => clientUrls.length > 0);
   if (started.length < 2) return undefined;
   const { clusterId } = member.identity;
+  if (clusterId === current.clusterId) return undefined;
   // An empty store accepts whichever cluster is backed up first, so only a later one shows an operator's choice.
   const [, ...chosenIds] = catalog === undefined ? [] : acceptedClusterIds(catalog);
   return chosenIds.at(-1) === current.clusterId ? undefined : { clusterId, revision: disk.summary.head.revision };
 }
 
-/** A manual restore, or `--force-new-cluster`, removes the other members from the list, but does not stop them. */
-async function describeUnlisted(
-  named: readonly ListedMember[],
-  { member, probe, current }: Pick<Situation, 'member' | 'probe' | 'current'>,
+/** Probes former members. A manual restore, or `--force-new-cluster`, removes them from the list, but does not stop them. */
+async function probeUnlisted(
+  { member, configuredMembers, membersInBackup }: Evidence,
+  current: OldCluster,
+  probe: AddressProbe,
 ): Promise<OldMember[]> {
   // All pods of a StatefulSet are read and stopped anyway.
   if (member.pod !== undefined) return [];
   const listed = othersOf([current]);
   const unlisted: OldMember[] = [];
-  for (const other of othersOf([await probe.describe(current.clusterId, named)])) {
+  const candidates = await probe.describe(current.clusterId, [...configuredMembers, ...membersInBackup]);
+  for (const other of othersOf([candidates])) {
     const memberId = (await probe.sightingAt(other.clientUrls))?.memberId;
     const isSame = ({ id, name, peerUrls }: OldMember): boolean =>
       id === memberId || name === other.name || peerUrls.some((url) => other.peerUrls.includes(url));
@@ -169,32 +247,35 @@ async function readConfiguredPeers(member: LocalMember, signal: AbortSignal): Pr
   }
 }
 
+interface RespondingCluster {
+  readonly clusterId: string;
+  readonly members: readonly ListedMember[];
+}
+
+/** Fetches the member list of each cluster from its member with the highest applied index, which has the newest one. */
+function fetchClusters(sightings: readonly Sighting[], probe: AddressProbe): Promise<RespondingCluster[]> {
+  const appliedOf = ({ status }: Sighting): bigint => status?.raftAppliedIndex ?? 0n;
+  const newestFirst = sightings.toSorted((a, b) => Number(appliedOf(b) - appliedOf(a)));
+  const onePerCluster = newestFirst.filter((each) => each === newestFirst.find(({ clusterId }) => clusterId === each.clusterId));
+  return Promise.all(onePerCluster.map(async (each) => ({ clusterId: each.clusterId, members: await probe.fetchMembers(each) })));
+}
+
 /**
  * Prefers a cluster that lists this host among other members, because the local etcd may have started as a new cluster.
  * @returns undefined if the cluster of this host does not respond
  */
-async function chooseCluster(
+function chooseCluster(
   { identity }: LocalMember,
-  sightings: readonly Sighting[],
+  clusters: readonly RespondingCluster[],
   { probe, successions }: Pick<Situation, 'probe' | 'successions'>,
-): Promise<{ readonly clusterId: string; readonly members: readonly ListedMember[] } | undefined> {
-  // The member with the highest applied index has the newest list.
-  const appliedOf = ({ status }: Sighting): bigint => status?.raftAppliedIndex ?? 0n;
-  const newestFirst = sightings.toSorted((a, b) => Number(appliedOf(b) - appliedOf(a)));
-  const clusters = await Promise.all(
-    Array.from(
-      Map.groupBy(newestFirst, ({ clusterId }) => clusterId),
-      async ([clusterId, [first]]) => ({
-        clusterId,
-        members: await probe.fetchMembers(first!),
-      }),
-    ),
-  );
-  const candidates = clusters.filter(({ clusterId }) => clusterId === identity?.clusterId || !supersededBy(successions, clusterId));
-  const own = candidates.find(({ clusterId }) => clusterId === identity?.clusterId);
-  const listing = candidates.find(
-    (each) => each !== own && each.members.length > 1 && each.members.some((member) => probe.isSelf(member) && hex(member.id) !== '0'),
-  );
-  if (identity === undefined) return listing ?? candidates[0];
-  return supersededBy(successions, identity.clusterId) === undefined && (own?.members.length ?? 0) < 2 ? (listing ?? own) : own;
+): RespondingCluster | undefined {
+  const isSuperseded = (clusterId: string): boolean => supersededBy(successions, clusterId) !== undefined;
+  const isThisHost = (listed: ListedMember): boolean => listed.id !== 0n && probe.isSelf(listed);
+  const own = clusters.find(({ clusterId }) => clusterId === identity?.clusterId);
+  const others = clusters.filter((each) => each !== own && !isSuperseded(each.clusterId));
+  const listingThisHost = others.find(({ members }) => members.length > 1 && members.some(isThisHost));
+  if (identity === undefined) return listingThisHost ?? others[0];
+  const hasPeers = own !== undefined && own.members.length > 1;
+  if (hasPeers || isSuperseded(identity.clusterId)) return own;
+  return listingThisHost ?? own;
 }

@@ -19,6 +19,7 @@ import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
 import { sourceChoices } from './decide/history.ts';
 import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
+import { hasNamedSource } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
@@ -63,15 +64,7 @@ export function optionsFor(member: LocalMember, options: RestoreOptions, source:
 /** Returns the options that build what the question has fixed. */
 export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
   const { source, token, bump, etcdVersion, only, without, defragmented, acceptSuspect } = rebuild;
-  const revision = source.revision === undefined ? undefined : BigInt(source.revision);
-  const loss = source.kind === 'disk' ? source.reconstruction?.loss : undefined;
-  const salvage = loss && { confirmed: loss };
-  const from: Source =
-    source.kind === 'disk'
-      ? { member: { ...applier, salvage, path: source.path, walDir: source.walDir, onto: source.onto, planned: false }, revision }
-      : source.kind === 'file'
-        ? { file: source.path, revision }
-        : { reference: source.id, revision };
+  const from = restoreSourceOf(source, applier);
   const content: RestoreOptions['content'] = {
     only: only.map((prefix) => Buffer.from(prefix)),
     without: without.map((prefix) => Buffer.from(prefix)),
@@ -81,30 +74,45 @@ export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options,
   return { ...optionsFor(member, options, from), token, etcdVersion, content, acceptSuspect };
 }
 
+function restoreSourceOf(source: FixedSource, applier: LogApplier): Source {
+  const revision = source.revision === undefined ? undefined : BigInt(source.revision);
+  if (source.kind === 'file') return { file: source.path, revision };
+  if (source.kind !== 'disk') return { reference: source.id, revision };
+  const { path, walDir, onto } = source;
+  const loss = source.reconstruction?.loss;
+  const salvage = loss && { confirmed: loss };
+  return { member: { ...applier, salvage, path, walDir, onto, planned: false }, revision };
+}
+
 /** @throws WardenError `refused` if another host has newer data; the error of the last source if none can be read */
 export async function chooseSource(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
-  const { options, applier } = request;
-  if (request.named !== '') {
-    const { catalog } = context.inputs;
-    const idOf = (reference: string | undefined): string | undefined =>
-      reference === undefined || catalog === undefined ? reference : chooseBackup(catalog, { reference }, context.now()).backup.id;
-    const { source: given } = options;
-    const source = 'member' in given ? { ...given, member: { ...given.member, onto: idOf(given.member.onto), planned: true } } : given;
-    return { ...(await openAndRead(source, situation, request, context)), ranked: undefined, skipped: [] };
-  }
+  if (!hasNamedSource(request)) return openNewest(situation, request, context);
+  const opened = await openAndRead(resolveNamedSource(request.options.source, context), situation, request, context);
+  return { ...opened, ranked: undefined, skipped: [] };
+}
+
+/** Replaces the value of `--onto` with a backup ID, so that a resume uses the same backup. */
+function resolveNamedSource(given: Source, context: RecoverContext): Source {
+  if (!('member' in given)) return given;
+  const { catalog } = context.inputs;
+  let { onto } = given.member;
+  if (onto !== undefined && catalog !== undefined) onto = chooseBackup(catalog, { reference: onto }, context.now()).backup.id;
+  return { ...given, member: { ...given.member, onto, planned: true } };
+}
+
+/** Tries the sources from the newest on. A disk is skipped if it is damaged, or turns out to be behind the stores. */
+async function openNewest(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
   const ranked = await rank(situation, request, context);
   const skipped = ranked.sources.filter(isUnreadable).map((disk) => `${describeSource(disk)} cannot be used: ${disk.doubts.join('; ')}`);
   let failure: WardenError | undefined;
-  const usable = ranked.sources.filter(({ unfit }) => unfit !== true);
-  const [stored] = usable.filter(({ kind }) => kind !== 'disk');
-  for (const { candidate, source, label } of attemptsOf(ranked, situation, applier)) {
+  for (const { candidate, source, label } of attemptsOf(ranked, situation, request.applier)) {
     refuseNewerElsewhere(candidate, situation);
     try {
       const opened = await openAndRead(source, situation, request, context);
       const reached = revisionReached(opened.prepared);
-      const isBehind = stored !== undefined && stored.clusterId === situation.current.clusterId && BigInt(stored.revision ?? 0) > reached;
+      const isBehind = candidate.kind === 'disk' && areStoresAhead(reached, ranked, situation);
       const refusal = findIntactPeer(opened.prepared, ranked, situation);
-      if (refusal === undefined && (candidate.kind !== 'disk' || !isBehind)) return { ...opened, ranked, skipped };
+      if (refusal === undefined && !isBehind) return { ...opened, ranked, skipped };
       await opened.prepared.close();
       if (refusal !== undefined) throw refusal;
       skipped.push(`${label} reaches only revision ${reached}`);
@@ -120,12 +128,20 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   const doubts = ranked.sources
     .filter((each) => !isUnreadable(each))
     .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
-  throw new WardenError(failure?.code ?? 'nothing-found', ['no usable data was found', ...skipped, ...doubts].join('; '), {
-    hint:
-      context.inputs.catalog === undefined
-        ? `name the store of the backups with --from${situation.member.pod === undefined ? ', or run this on a host that still has its data' : ', and the Secret with its credentials with --credentials'}`
-        : 'name a backup from `etcd-warden list`, or a snapshot file',
-  });
+  const message = ['no usable data was found', ...skipped, ...doubts].join('; ');
+  throw new WardenError(failure?.code ?? 'nothing-found', message, { hint: noDataHint(situation.member, context) });
+}
+
+function areStoresAhead(revision: bigint, { sources }: RankedSources, { current }: Situation): boolean {
+  const stored = sources.find(({ kind, unfit }) => kind !== 'disk' && unfit !== true);
+  if (stored?.revision === undefined || stored.clusterId !== current.clusterId) return false;
+  return BigInt(stored.revision) > revision;
+}
+
+function noDataHint({ pod }: LocalMember, { inputs }: RecoverContext): string {
+  if (inputs.catalog !== undefined) return 'name a backup from `etcd-warden list`, or a snapshot file';
+  if (pod !== undefined) return 'name the store of the backups with --from, and the Secret with its credentials with --credentials';
+  return 'name the store of the backups with --from, or run this on a host that still has its data';
 }
 
 async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
@@ -193,8 +209,9 @@ function findIntactPeer({ survivor }: PreparedRestore, { sources }: RankedSource
   if (base !== 'salvage' && base !== 'older-meta-page') return undefined;
   const own = sources.find(({ disk }) => disk !== undefined);
   const running = sightings.flatMap(({ status }) => {
-    const peer = current.members.find(({ id, state }) => state !== 'self' && status !== undefined && id === hex(status.memberId));
-    return peer === undefined ? [] : [{ name: peer.name, index: status!.raftIndex }];
+    if (status === undefined) return [];
+    const peer = current.members.find(({ id, state }) => state !== 'self' && id === hex(status.memberId));
+    return peer === undefined ? [] : [{ name: peer.name, index: status.raftIndex }];
   });
   const stopped = sources.flatMap(({ name, host, index = '0', unfit }) =>
     host === undefined || unfit ? [] : [{ name, index: BigInt(index) }],

@@ -10,6 +10,7 @@ import { publishSuccessions as publish } from '../succession/in-stores.ts';
 import { newSuccession } from '../succession/record.ts';
 import { wait } from '../util/waiting.ts';
 import { type RecoverContext, withCluster } from './context.ts';
+import { recordedIn } from './decide/progress.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
 import { listedOf } from './old-cluster.ts';
 
@@ -53,16 +54,17 @@ export function addSuccessions(journal: BuiltCluster, cluster: string, now: Date
   journal.successions = [...recorded, ...successionsFor(journal, cluster, now).filter(isNew)];
 }
 
-function successionsFor({ rebuild, restoreRecord, successor }: BuiltCluster, cluster: string, now: Date): Succession[] {
-  const { clusters, source, lost } = rebuild;
-  const { revision, raisedFrom = revision } = restoreRecord!;
+function successionsFor(journal: BuiltCluster, cluster: string, now: Date): Succession[] {
+  const { clusters, source, lost } = journal.rebuild;
+  const successor = recordedIn(journal, 'successor');
+  const { revision, raisedFrom = revision } = recordedIn(journal, 'restoreRecord');
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
   // Of two lists for one cluster, the second is from a backup that is newer than this host's data.
   const members = new Map(clusters.map((each) => [each.clusterId, each.members.map(listedOf)]));
   return [...members].flatMap(([predecessor, listed]) =>
     predecessor === undefined
       ? []
-      : newSuccession({ cluster, predecessor, successor: successor!, source: origin, revision, members: listed, lost }, now),
+      : newSuccession({ cluster, predecessor, successor, source: origin, revision, members: listed, lost }, now),
   );
 }
 
@@ -72,7 +74,8 @@ export async function publishSuccessions(journal: BuiltCluster, context: Recover
   const later = 'the daemon records it there once it reaches both';
   journal.owesStores = stores.length === 0;
   if (stores.length === 0) return [{ warning: `no store has the succession yet; ${later}` }];
-  const outcomes = await publish(stores, context.cluster.name, mergeSuccessions([...journal.earlier, ...journal.successions!]), context);
+  const records = mergeSuccessions([...journal.earlier, ...recordedIn(journal, 'successions')]);
+  const outcomes = await publish(stores, context.cluster.name, records, context);
   const done = outcomes.flatMap(({ store, error }) => (error === undefined ? [store] : []));
   journal.owesStores = done.length < outcomes.length;
   return [

@@ -13,8 +13,9 @@ import { inspectDataDir } from '../member-data/inspect.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum } from './decide/gates.ts';
-import { isNamedIn, majorityOf } from './decide/members.ts';
+import { isNamedIn, majorityOf, ownClusterOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder, type UndoStepName } from './decide/order.ts';
+import { recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
 import { putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
@@ -42,7 +43,7 @@ export async function observeSuccessor(journal: SavedJournal, recorded: Recorded
   const { member, successor } = journal;
   const probe = new AddressProbe({ ...member, identity: undefined }, context);
   const joined = journal.mode === 'join' ? [{ peerUrls: [], clientUrls: [journal.joining.endpoint] }] : [];
-  const responding = (await probe.sight(joined)).filter(({ clusterId }) => clusterId === successor);
+  const responding = (await probe.probeMembers(joined)).filter(({ clusterId }) => clusterId === successor);
   const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
   const onDisk = disk?.log !== undefined && hex(disk.log.clusterId) !== successor ? [] : (disk?.summary.members ?? []).map(listedFrom);
   const lists = [...(await Promise.all(responding.map((each) => probe.fetchMembers(each)))), onDisk];
@@ -62,13 +63,13 @@ export async function readWritten(
   journal: Pick<RebuildJournal, 'member' | 'restoreRecord' | 'ownKeyCount' | 'successor'>,
   context: RecoverContext,
 ): Promise<WrittenSince> {
-  const { member, restoreRecord, successor } = journal;
+  const { member, successor } = journal;
   const { signal } = context;
-  const own = (await new AddressProbe(member, context).sight([])).find(({ clusterId }) => clusterId === successor);
+  const own = (await new AddressProbe(member, context).responses()).find(({ clusterId }) => clusterId === successor);
   const keys = await countWrites(journal, context).catch(() => undefined);
   const disk = own?.status === undefined ? await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined) : undefined;
   signal.throwIfAborted();
-  const start = BigInt(restoreRecord!.revision);
+  const start = BigInt(recordedIn(journal, 'restoreRecord').revision);
   return { revisions: (own?.status?.revision ?? disk?.summary.head.revision ?? start) - start, keys };
 }
 
@@ -121,12 +122,13 @@ async function leaveSuccessor(
   const responding = (cluster?.members ?? []).flatMap(({ state, clientUrls }) => (state === 'responds' ? clientUrls : []));
   const isOff = responding.length > 0 && !responding.includes(joining.endpoint);
   // The password goes only to an address that the operator named, or to this host.
-  const named = { ...accessOf(context.cluster), endpoints: [isOff ? member.localUrl : joining.endpoint], discover: true };
-  const access = isOff ? accessThrough(named, responding) : named;
+  const trusted = { ...accessOf(context.cluster), endpoints: [isOff ? member.localUrl : joining.endpoint], discover: true };
+  const access = isOff ? accessThrough(trusted, responding) : trusted;
   const probe = (): ReturnType<typeof probeCluster> => probeCluster(access, { signal: context.signal, reads: true });
   let view = await probe().catch(asError);
   context.signal.throwIfAborted();
-  if (view instanceof Error && !NO_QUORUM_CODES.has(errorDetails(view).code) && !isNamedIn(lost, successor!)) throw view;
+  const isGivenUp = successor !== undefined && isNamedIn(lost, successor);
+  if (view instanceof Error && !NO_QUORUM_CODES.has(errorDetails(view).code) && !isGivenUp) throw view;
   if (view instanceof Error || hex(view.clusterId) !== successor || !view.quorum)
     return [{ warning: `${member.name} was not removed from cluster ${successor}, which has no quorum at ${access.endpoints.join(', ')}` }];
   const own = view.members.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url)));
@@ -179,12 +181,12 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
   const { signal } = context;
   const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
-  const listed =
-    disk?.summary.members.map(listedFrom) ?? (journal.mode === 'rebuild' ? journal.rebuild.clusters[0]!.members.map(listedOf) : []);
+  const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
+  const listed = disk?.summary.members.map(listedFrom) ?? inJournal.map(listedOf);
   const probe = new AddressProbe(member, context);
   const [cluster] = await Promise.all([
     probe.describe(member.identity?.clusterId, listed),
-    probe.sight(endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }]),
+    probe.probeMembers(endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }]),
   ]);
   const there = cluster.members.find(({ state, clientUrls }) => state === 'listens' && clientUrls.includes(endpoint ?? ''));
   const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));

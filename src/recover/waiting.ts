@@ -3,9 +3,9 @@ import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { openMaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import { recoveringKey } from '../etcd/kv/own-keys.ts';
-import type { ClusterAccess } from '../etcd/types.ts';
 import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
+import type { Store } from '../store/types.ts';
 import { listRecoveries, publishClaim } from '../succession/claims.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
@@ -13,9 +13,9 @@ import { wait } from '../util/waiting.ts';
 import { serveClaim } from './claim-port.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
-import { locationOf, othersOf } from './decide/members.ts';
-import { hasChangedHost } from './decide/progress.ts';
-import type { OldMember } from './decide/types.ts';
+import { locationOf, othersOf, ownClusterOf } from './decide/members.ts';
+import { hasChangedHost, recordedIn } from './decide/progress.ts';
+import type { OldCluster, OldMember } from './decide/types.ts';
 import { serviceOf, startAndWait } from './host/service.ts';
 import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
 import { joinCommandOf } from './next-steps.ts';
@@ -36,7 +36,7 @@ async function probeOthers(
 ): Promise<{ readonly gate: Gate; readonly probe: AddressProbe }> {
   const probe = new AddressProbe(journal.member, context);
   const clusters = await probe.describeAgain(journal.rebuild.clusters);
-  const reads = yieldsToQuorum(journal) ? (await probe.readThrough(clusters[0]!)).reads : [];
+  const reads = yieldsToQuorum(journal) ? (await probe.readThrough(ownClusterOf({ clusters }))).reads : [];
   const observed = await probe.observe(clusters, reads, { ...stored, successions: [...journal.earlier, ...stored.successions] });
   return { gate: evaluateOthers(observed, journal, awaited), probe };
 }
@@ -53,12 +53,12 @@ export async function waitForOthers(
   { flags, running }: { readonly flags: readonly string[]; readonly running: readonly string[] },
   context: RecoverContext,
 ): Promise<string[]> {
-  const { clusters, lost } = journal.rebuild;
-  const { clusterId } = clusters[0]!;
+  const { lost } = journal.rebuild;
   let awaited = running.filter((name) => !lost.includes(name));
   const all = new Set(awaited);
   const printed = new Set<string>();
-  for (const deadlineMs = performance.now() + context.waitMs; ; await wait(POLL_MS, context.signal)) {
+  const deadlineMs = performance.now() + context.waitMs;
+  for (;;) {
     const { gate, probe } = await probeOthers(journal, { awaited }, context);
     if (gate.action === 'go') return [...all];
     if (gate.action !== 'wait') {
@@ -71,17 +71,20 @@ export async function waitForOthers(
       // A resume must not take these members for lost ones.
       journal.rebuild.running = [...new Set([...journal.rebuild.running, ...awaited])];
       await saveJournal(journal);
-      const hasLeader = (await probe.sight([])).some((each) => each.clusterId === clusterId && (each.status?.leader ?? 0n) !== 0n);
-      if (hasLeader) await announce(await probe.accessTo(clusterId), clusterId!, context);
+      await announce(ownClusterOf(journal.rebuild), probe, context);
       context.print(instructionsFor(unprinted, journal, flags));
     }
-    for (const name of awaited) for (const set of [all, printed]) set.add(name);
+    for (const name of awaited) {
+      all.add(name);
+      printed.add(name);
+    }
     const names = awaited.join(', ');
     if (performance.now() > deadlineMs)
       throw new WardenError('timeout', `${names} did not stop within ${formatDurationShort(context.waitMs)}`, {
         hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
     context.progress({ step: 'stop-others', message: `waiting until ${names} ${awaited.length === 1 ? 'has' : 'have'} stopped` });
+    await wait(POLL_MS, context.signal);
   }
 }
 
@@ -111,8 +114,10 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   throw gate;
 }
 
+type FinalGate = Exclude<Gate, { action: 'await-withdrawal' }>;
+
 /** Makes the claim visible in the stores and at the peer port, and only then looks for rivals. Unless it may go on, it withdraws. */
-async function claimCluster(journal: RebuildJournal, context: RecoverContext): Promise<Exclude<Gate, { action: 'outwait' }>> {
+async function claimCluster(journal: RebuildJournal, context: RecoverContext): Promise<FinalGate> {
   const { signal, inputs, cluster } = context;
   context.progress({ step: 'start-etcd', message: 'checking that no other host recovers this cluster' });
   const claim = await nextClaim(journal, context);
@@ -121,25 +126,41 @@ async function claimCluster(journal: RebuildJournal, context: RecoverContext): P
   try {
     const claimedMs = performance.now();
     const stores = await publishClaim(inputs.stores, cluster.name, claim, context);
-    for (let stored = await listRecoveries(stores, cluster.name, context); ; await wait(pauseSince(claimedMs), signal)) {
-      const heldMs = performance.now() - claimedMs;
-      const { gate } = await probeOthers(journal, { stored }, context);
-      if (gate.action === 'outwait' && heldMs < GIVE_WAY_MS) {
-        const now = await listRecoveries(stores, cluster.name, context);
-        // A store that no longer responds has not withdrawn anything.
-        if (now.isComplete) stored = now;
-      } else if (gate.action !== 'go') {
-        if (journal.mayHaveServed !== true)
-          await publishClaim(stores, cluster.name, { ...(await nextClaim(journal, context)), withdrawn: true }, context);
-        return gate.action === 'outwait' ? gate.refusal : gate;
-      } else if (!gate.mayBeStarting || heldMs >= HOLD_MS) {
-        journal.mayHaveServed = true;
-        await saveJournal(journal);
-        return gate;
-      }
+    const gate = await holdClaim(journal, { stores, claimedMs }, context);
+    if (gate.action === 'go') {
+      journal.mayHaveServed = true;
+      await saveJournal(journal);
+    } else if (journal.mayHaveServed !== true) {
+      const withdrawal = await nextClaim(journal, context);
+      await publishClaim(stores, cluster.name, { ...withdrawal, withdrawn: true }, context);
     }
+    return gate;
   } finally {
     await close?.();
+  }
+}
+
+/** Probes until the result is final: a rival that is starting has had time to appear, and one that gives way to withdraw. */
+async function holdClaim(
+  journal: RebuildJournal,
+  { stores, claimedMs }: { readonly stores: readonly Store[]; readonly claimedMs: number },
+  context: RecoverContext,
+): Promise<FinalGate> {
+  const { signal, cluster } = context;
+  let stored = await listRecoveries(stores, cluster.name, context);
+  for (;;) {
+    const heldMs = performance.now() - claimedMs;
+    const { gate } = await probeOthers(journal, { stored }, context);
+    if (gate.action === 'await-withdrawal') {
+      if (heldMs >= GIVE_WAY_MS) return gate.refusal;
+      const latest = await listRecoveries(stores, cluster.name, context);
+      // A store that no longer responds has not withdrawn anything.
+      if (latest.isComplete) stored = latest;
+    } else {
+      const mayMissRival = gate.action === 'go' && gate.mayBeStarting && heldMs < HOLD_MS;
+      if (!mayMissRival) return gate;
+    }
+    await wait(pauseSince(claimedMs), signal);
   }
 }
 
@@ -150,11 +171,13 @@ function pauseSince(claimedMs: number): number {
 }
 
 async function nextClaim(journal: RebuildJournal, { now }: RecoverContext): Promise<Claim> {
-  const serial = (journal.claimSerial = (journal.claimSerial ?? 0) + 1);
+  const serial = (journal.claimSerial ?? 0) + 1;
+  journal.claimSerial = serial;
   await saveJournal(journal);
   const predecessors = [...new Set(journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []))];
   const { clientUrl } = journal.member;
-  return { schema: CLAIM_SCHEMA, successor: journal.successor!, predecessors, serial, time: now().toISOString(), clientUrl };
+  const successor = recordedIn(journal, 'successor');
+  return { schema: CLAIM_SCHEMA, successor, predecessors, serial, time: now().toISOString(), clientUrl };
 }
 
 function instructionsFor(others: readonly OldMember[], { member }: RebuildJournal, flags: readonly string[]): string {
@@ -164,11 +187,11 @@ function instructionsFor(others: readonly OldMember[], { member }: RebuildJourna
 }
 
 /** Lets `--join` tell a new recovery from a repeated command. Under an alarm etcd rejects the write, and `--join` needs none. */
-async function announce(
-  access: ClusterAccess | undefined,
-  clusterId: string,
-  { cluster: { keyPrefix }, signal }: RecoverContext,
-): Promise<void> {
+async function announce({ clusterId }: OldCluster, probe: AddressProbe, { cluster: { keyPrefix }, signal }: RecoverContext): Promise<void> {
+  const members = (await probe.responses()).filter((each) => each.clusterId === clusterId);
+  const hasLeader = members.some(({ status }) => status !== undefined && status.leader !== 0n);
+  if (clusterId === undefined || !hasLeader) return;
+  const access = await probe.accessTo(clusterId);
   if (access === undefined) return;
   const client = openMaintenanceClient(access, { keyPrefix });
   await withTimeout(KEY_TIMEOUT_MS, signal, (limited) => client.writeKey(recoveringKey(keyPrefix), clusterId, limited))

@@ -7,6 +7,7 @@ import { displayKey } from '../inspect/display/text.ts';
 import type { Omission } from '../loss/types.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { accessAt, type RecoverContext } from './context.ts';
+import { recordedIn } from './decide/progress.ts';
 import type { RebuildJournal } from './journal.ts';
 
 export interface WrittenKeys {
@@ -31,7 +32,8 @@ async function scanKeys(
       const page = await client.page({ key, rangeEnd: end, keysOnly: true, serializable: true, limit: PAGE_KEYS }, signal);
       const found = page.records.map(parseKeyValue);
       found.forEach(visit);
-      key = page.more && found.length > 0 ? Buffer.concat([found.at(-1)!.key, ZERO]) : undefined;
+      const last = found.at(-1);
+      key = page.more && last !== undefined ? Buffer.concat([last.key, ZERO]) : undefined;
     }
   });
 }
@@ -49,26 +51,34 @@ export async function countOwnKeys(access: ClusterAccess, { cluster: { keyPrefix
   const prefix = keyPrefix.replace(/\/+$/, '');
   const isOwn = ownKeys(keyPrefix);
   let count = 0;
+  const visit = ({ key }: KeyValue): void => {
+    if (isOwn(key)) count++;
+  };
   // `0` follows the slash.
-  await scanKeys(access, [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)], ({ key }) => void (count += Number(isOwn(key))), signal);
+  await scanKeys(access, [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)], visit, signal);
   return count;
 }
 
 export async function countWrites(
-  { member, restoreRecord, ownKeyCount = 0 }: Pick<RebuildJournal, 'member' | 'restoreRecord' | 'ownKeyCount'>,
+  journal: Pick<RebuildJournal, 'member' | 'restoreRecord' | 'ownKeyCount'>,
   context: RecoverContext,
 ): Promise<WrittenKeys> {
-  const start = BigInt(restoreRecord!.revision);
+  const { member, ownKeyCount = 0 } = journal;
+  const restoreRecord = recordedIn(journal, 'restoreRecord');
+  const start = BigInt(restoreRecord.revision);
   const isOwn = ownKeys(context.cluster.keyPrefix);
   const examples: string[] = [];
-  let [written, kept] = [0, 0];
+  let written = 0;
+  let kept = 0;
   const visit = ({ key, createRevision, modRevision }: KeyValue): void => {
     if (isOwn(key)) return;
     if (createRevision <= start) kept++;
-    if (modRevision > start && written++ < EXAMPLES) examples.push(displayKey(key));
+    if (modRevision <= start) return;
+    written++;
+    if (examples.length < EXAMPLES) examples.push(displayKey(key));
   };
   await scanKeys(accessAt(context, member.localUrl), [ZERO, ZERO], visit, context.signal);
-  return { written, deleted: Math.max(0, restoreRecord!.keyCount - ownKeyCount - kept), examples };
+  return { written, deleted: Math.max(0, restoreRecord.keyCount - ownKeyCount - kept), examples };
 }
 
 /** Names the keys for the account of an undo. */

@@ -114,26 +114,22 @@ export interface Question {
   readonly findRefusal?: (lost: readonly OldMember[]) => WardenError | undefined;
 }
 
-/** @returns the result of a dry run, or the members that the operator declared off */
-export async function ask(
+type Answer =
+  | { readonly kind: 'dry-run'; readonly result: CommandResult }
+  /** `lost`: the members that the operator has declared off. */
+  | { readonly kind: 'confirmed'; readonly lost: readonly OldMember[] };
+
+/** Shows the screen, and prompts for the lost members and the confirmation. */
+export async function confirmScreen(
   call: Subject,
   screen: Screen,
   { what, undeclared = [], clusters = [], isResumed = false, findRefusal = (lost) => findUndeclared(undeclared, lost) }: Question,
-): Promise<CommandResult | OldMember[]> {
+): Promise<Answer> {
   const { invocation, context } = call;
   const { options, output, json } = invocation;
   let lost = clusters.length === 0 ? [] : resolveLost(options.lost ?? [], clusters, isResumed);
   let refusal = findRefusal(lost);
-  if (options.dryRun === true)
-    return {
-      exitCode: refusal === undefined ? 0 : ERRORS.refused.exit,
-      json: {
-        ...jsonOf(call, screen),
-        outcome: refusal === undefined ? 'planned' : 'refused',
-        warnings: screen.warnings,
-      },
-      text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
-    };
+  if (options.dryRun === true) return { kind: 'dry-run', result: dryRunResult(call, screen, refusal) };
   if (!json) showBeforeActing(invocation, screenText(screen), screen.loss);
   const readInput = json || options.yes === true ? undefined : terminalInput(context.signal);
   if (refusal !== undefined && readInput !== undefined) {
@@ -146,7 +142,19 @@ export async function ask(
   if (refusal !== undefined) throw refusal;
   await confirm(invocation, what, `${what}? Nothing is deleted.`);
   ignoreHangup();
-  return lost;
+  return { kind: 'confirmed', lost };
+}
+
+function dryRunResult(call: Subject, screen: Screen, refusal: WardenError | undefined): CommandResult {
+  return {
+    exitCode: refusal === undefined ? 0 : ERRORS.refused.exit,
+    json: {
+      ...jsonOf(call, screen),
+      outcome: refusal === undefined ? 'planned' : 'refused',
+      warnings: screen.warnings,
+    },
+    text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
+  };
 }
 
 /** A log shows each finished step at once too, because the command may wait for other hosts. */

@@ -3,15 +3,15 @@ import type { JoinDecision } from '../../recover/decide/types.ts';
 import { cleanUpSteps } from '../../recover/next-steps.ts';
 import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
 import type { CommandResult } from '../command.ts';
-import { ask, type Call, clusterJson, membersText, resultOf, type Screen } from './call.ts';
+import { type Call, confirmScreen, clusterJson, membersText, resultOf, type Screen } from './call.ts';
 import { healthJson, healthText } from './health-text.ts';
 
 export async function join(call: Call, decision: JoinDecision, host: string): Promise<CommandResult> {
   const prepared = await prepareJoin(call, decision, host);
   const { member } = prepared;
   const screen = joinScreen(call, decision, prepared);
-  const answer = await ask(call, screen, { what: `stop ${member.name} and join it to the recovered cluster` });
-  if (!Array.isArray(answer)) return answer;
+  const answer = await confirmScreen(call, screen, { what: `stop ${member.name} and join it to the recovered cluster` });
+  if (answer.kind === 'dry-run') return answer.result;
   const { journal, outcome, loss, kept, health } = await prepared.run();
   return resultOf(call, { ...screen, loss }, outcome, {
     summary: `JOINED: ${member.name} is a voter of cluster ${journal.successor}.`,

@@ -1,5 +1,6 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
 import type { Proposal } from '../../recover/assess.ts';
+import { ownClusterOf } from '../../recover/decide/members.ts';
 import { hasApiServer } from '../../recover/decide/order.ts';
 import type { OldCluster, RebuildDecision } from '../../recover/decide/types.ts';
 import { serviceOf } from '../../recover/host/service.ts';
@@ -91,14 +92,16 @@ export function continuingScreen(decision: RebuildDecision, journal: RebuildJour
 
 export const QUORUM_TEXT = { yes: 'has a quorum', no: 'has no quorum', unknown: 'MAY HAVE A QUORUM: its running members cannot be read' };
 
-function foundFacts({ clusters: [own, ...more], quorum }: RebuildDecision): [string, Text][] {
+function foundFacts({ clusters, quorum }: RebuildDecision): [string, Text][] {
+  const own = ownClusterOf({ clusters });
+  const more = clusters.slice(1);
   const introOf = ({ clusterId, members }: OldCluster): string => {
-    if (clusterId === own!.clusterId) return 'the newest backup lists these members';
+    if (clusterId === own.clusterId) return 'the newest backup lists these members';
     if (members.length === 0) return `cluster ${clusterId} is declared lost. It is superseded too, with all writes that only it has`;
     return `the newest backup is of cluster ${clusterId}, which is superseded too`;
   };
   return [
-    ['found', [`cluster ${own!.clusterId ?? 'of unknown ID'} ${QUORUM_TEXT[quorum]}`, membersText(own!)]],
+    ['found', [`cluster ${own.clusterId ?? 'of unknown ID'} ${QUORUM_TEXT[quorum]}`, membersText(own)]],
     ...more.map((other): [string, Text] => ['', [introOf(other), membersText(other)]]),
   ];
 }

@@ -1,5 +1,6 @@
 /** Shows, confirms and runs a rebuild, or the rest of one. */
 import { resolve } from 'node:path';
+import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
 import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
@@ -7,7 +8,7 @@ import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
 import type { CommandResult } from '../command.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { ask, type Call, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
+import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
 import { healthJson, healthText } from './health-text.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
 
@@ -16,9 +17,9 @@ export async function rebuild(given: Call, decision: RebuildDecision, request: R
   const call = { ...given, member: prepared.member };
   const { clusters, undeclared } = decision;
   const screen = rebuildScreen(call, decision, prepared);
-  const lost = await ask(call, screen, { what: `recover the cluster on ${call.member.name}`, undeclared, clusters });
-  if (!Array.isArray(lost)) return lost;
-  return recoveredResult(call, screen, await prepared.run(lost), request);
+  const answer = await confirmScreen(call, screen, { what: `recover the cluster on ${call.member.name}`, undeclared, clusters });
+  if (answer.kind === 'dry-run') return answer.result;
+  return recoveredResult(call, screen, await prepared.run(answer.lost), request);
 }
 
 export function requestOf(
@@ -59,15 +60,20 @@ export async function resume(
   const prepared = await prepareResume(call, decision, journal, request);
   const { clusters, undeclared } = decision;
   const screen = continuingScreen(decision, journal, prepared);
-  const lost = await ask(call, screen, { what: `continue the recovery on ${journal.member.name}`, clusters, undeclared, isResumed: true });
-  if (!Array.isArray(lost)) return lost;
-  return recoveredResult(call, screen, await prepared.run(lost), request);
+  const answer = await confirmScreen(call, screen, {
+    what: `continue the recovery on ${journal.member.name}`,
+    clusters,
+    undeclared,
+    isResumed: true,
+  });
+  if (answer.kind === 'dry-run') return answer.result;
+  return recoveredResult(call, screen, await prepared.run(answer.lost), request);
 }
 
 function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, request: RebuildRequest): CommandResult {
   const { journal, outcome, kept, health, endpoint, version } = rebuilt;
   const { member } = journal;
-  const { clusterId, revision } = journal.restoreRecord!;
+  const { clusterId, revision } = recordedIn(journal, 'restoreRecord');
   const overdue = overdueNodesOf(journal, health);
   return resultOf(call, screen, outcome, {
     summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,

@@ -2,7 +2,8 @@
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, usageError, WardenError } from '../../errors.ts';
-import { type PlanRequest, planRun } from '../../recover/plan.ts';
+import type { Command, NothingToDo } from '../../recover/decide/types.ts';
+import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
@@ -71,24 +72,31 @@ async function planAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest,
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
   const joinHost = options.join?.trim() ?? '';
-  const mode = options.undo === true ? 'undo' : joinHost === '' ? 'recover' : 'join';
-  const request = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
-  const survivors = request?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
+  const mode = modeOf(invocation);
+  const rebuildRequest = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
+  const survivors = rebuildRequest?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
   const command = { mode, named: namedSourceOf(invocation), joinHost, lost: options.lost ?? [], survivors } as const;
-  const { plan, findings } = await planRun(
-    { ...host, command, member, journal, rebuild: request, degraded: options.degraded === true },
-    context,
-  );
+  const request: PlanRequest = { ...host, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
+
+  const { plan, findings } = await planRun(request, context);
   const call: Call = { ...given, findings };
   if (plan.action === 'undo') return undo(call, plan, command);
   if (plan.action === 'join') return join(call, plan, joinHost);
   if (plan.action === 'repair') return repair(call, plan);
-  if (plan.action !== 'none')
-    return plan.action === 'resume' && journal?.mode === 'rebuild'
-      ? resume(call, plan, journal, request!)
-      : rebuild(call, plan, request!, command);
-  if (plan.why === 'healthy') return nothingBroken(call);
-  if (plan.why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
+  if (plan.action === 'none') return nothingToDo(call, plan, command);
+  if (plan.action === 'resume' && journal?.mode === 'rebuild') return resume(call, plan, journal, gathered(request, 'rebuild'));
+  return rebuild(call, plan, gathered(request, 'rebuild'), command);
+}
+
+function modeOf({ options }: RecoverInvocation): Command['mode'] {
+  if (options.undo === true) return 'undo';
+  return options.join === undefined ? 'recover' : 'join';
+}
+
+async function nothingToDo(call: Call, { why }: NothingToDo, { joinHost }: Command): Promise<CommandResult> {
+  const { member, journal } = call;
+  if (why === 'healthy') return nothingBroken(call);
+  if (why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
   return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${journal?.successor}`, [
     `for a new recovery, start \`recover\` on ${joinHost} first, then run this command again`,
   ]);

@@ -6,6 +6,7 @@ import type { ReplaceTask } from '../../member/replace/replace.ts';
 import type { RepairDecision } from '../../recover/decide/types.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import { describeWritesLeftBehind } from '../../recover/left-behind.ts';
+import { gathered } from '../../recover/plan.ts';
 import { prepareRepair } from '../../recover/run/repair.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
@@ -33,9 +34,11 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
 }
 
 export async function nothingBroken(call: Call): Promise<CommandResult> {
-  const { quorum, probe } = call.findings.situation!;
-  const { members, clusterId, alarms } = quorum!.view;
-  const broken = members.filter((each) => !probe.isSelf(each) && (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
+  const situation = gathered(call.findings, 'situation');
+  const quorum = gathered(situation, 'quorum');
+  const { members, clusterId, alarms } = quorum.view;
+  const others = members.filter((each) => !situation.probe.isSelf(each));
+  const broken = others.filter((each) => (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
   const leftBehind = await describeWritesLeftBehind({ quorum }, call.context);
   return healthyResult(call, `nothing is broken on this host: ${call.member.name} works, and cluster ${hex(clusterId)} has a quorum`, [
     ...(broken.length === 0 ? [] : [`${broken.join(', ')} does not work: run \`etcd-warden recover\` there`]),

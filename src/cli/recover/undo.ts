@@ -2,15 +2,16 @@
 import { locationOf, othersOf } from '../../recover/decide/members.ts';
 import type { Command, UndoDecision } from '../../recover/decide/types.ts';
 import { restartSteps } from '../../recover/next-steps.ts';
+import { gathered } from '../../recover/plan.ts';
 import { prepareUndo } from '../../recover/run/undo.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import { ask, type Call, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { type Call, confirmScreen, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 
 export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {
   const { invocation } = call;
-  const { cluster, undeclared, endsQuorum } = decision;
-  const journal = call.journal!;
+  const { undeclared, endsQuorum } = decision;
+  const journal = gathered(call, 'journal');
   const { member } = journal;
   const built = journal.mode === 'rebuild' ? journal : undefined;
   const prepared = await prepareUndo(call, decision, journal, given);
@@ -25,9 +26,9 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
     json: { endsQuorum, written: written === undefined ? null : { revisions: String(written.revisions), keys: written.keys ?? null } },
   };
   // `--lost` may also name a host or a cluster that only the start of the old member depends on.
-  const clusters = undeclared.length === 0 ? [] : [cluster!];
-  const answer = await ask(call, screen, { what: `undo it on ${member.name}`, undeclared, clusters });
-  if (!Array.isArray(answer)) return answer;
+  const clusters = undeclared.length === 0 ? [] : [gathered(decision, 'cluster')];
+  const answer = await confirmScreen(call, screen, { what: `undo it on ${member.name}`, undeclared, clusters });
+  if (answer.kind === 'dry-run') return answer.result;
   const outcome = await prepared.run();
   const again = command('etcd-warden', 'recover', '--undo', ...remoteFlagsOf(invocation));
   const others = othersOf(built?.rebuild.clusters ?? []).map((other) => ({

@@ -299,7 +299,7 @@ describe('before the new member serves clients', () => {
     ],
     ['an awaited member that is cut off', { action: 'wait' }, observed(LOST_TWO), ['n2']],
     ['a claim with a lower ID', { rule: 'rival' }, observed(LOST_TWO, { claims: [claimOf('b2', true)] }), []],
-    ['a claim with a higher ID', { action: 'outwait' }, observed(LOST_TWO, { claims: [claimOf('b9', true)] }), []],
+    ['a claim with a higher ID', { action: 'await-withdrawal' }, observed(LOST_TWO, { claims: [claimOf('b9', true)] }), []],
     ['a successor with a higher ID', { rule: 'rival' }, observed(LOST_TWO, { successions: [succession({ successor: 'b9' })] }), []],
   ])('%s means %o', (_, expected, observation, awaited) => {
     expect(evaluateOthers(observation, run, awaited)).toMatchObject(expected);

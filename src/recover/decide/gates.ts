@@ -2,8 +2,8 @@
 import { supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore-plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf } from './members.ts';
-import { hasChangedHost } from './progress.ts';
+import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf } from './members.ts';
+import { hasChangedHost, hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, rivalRefusal, rivalsOf } from './rivals.ts';
 import type { Observation, OldMember, PastJoin, PastRebuild, PastRun } from './types.ts';
@@ -13,7 +13,7 @@ export type Gate =
   | { readonly action: 'go'; readonly mayBeStarting: boolean }
   | { readonly action: 'wait'; readonly members: readonly OldMember[] }
   /** Only rivals that give way to this recovery have claimed the cluster. */
-  | { readonly action: 'outwait'; readonly refusal: Refusal }
+  | { readonly action: 'await-withdrawal'; readonly refusal: Refusal }
   | Refusal;
 
 /**
@@ -27,7 +27,7 @@ export function evaluateOthers(observed: Observation, run: PastRebuild, awaited:
   if (rivals[0] !== undefined) {
     const refusal = rivalRefusal(rivals[0], run.mayHaveServed);
     const allGiveWay = successor !== undefined && rivals.every(({ kind, clusterId }) => kind === 'claim' && clusterId > successor);
-    return allGiveWay ? { action: 'outwait', refusal } : refusal;
+    return allGiveWay ? { action: 'await-withdrawal', refusal } : refusal;
   }
   const returned = findReturnedQuorum(observed, run);
   if (returned !== undefined) return returned;
@@ -41,7 +41,7 @@ export function evaluateOthers(observed: Observation, run: PastRebuild, awaited:
 
 /** Whether a quorum of the old cluster would make this run pointless. With a named source, the operator gives that cluster up. */
 export function yieldsToQuorum({ rebuild }: PastRebuild): boolean {
-  return rebuild.named === '' && !rebuild.hadQuorum;
+  return !hasNamedSource(rebuild) && !rebuild.hadQuorum;
 }
 
 export function findReturnedQuorum({ reads }: Observation, run: PastRebuild): Refusal | undefined {
@@ -69,43 +69,57 @@ interface OldStart {
   readonly isForced?: boolean;
 }
 
-/**
- * The old member must not start if the old cluster could then get a quorum beside a successor. Every voter counts
- * whose address no other cluster has taken: its host can start it at any time.
- */
+/** The old member must not start if the old cluster could then get a quorum beside a successor. */
 export function findSecondQuorum(observed: Observation, run: PastRun, { lost, joinedPeer, isForced }: OldStart): Refusal | undefined {
-  const { clusterId, members } = observed.clusters[0]!;
-  const message = 'the old member has its data again, but stays stopped: two clusters could have a quorum';
-  if (isForced === true && members.length > 1)
-    return new Refusal('second-quorum', message, 'remove force-new-cluster from its settings, then run the same command again', 'partial');
-  const declared = [...lost, ...observed.successions.flatMap((each) => (each.predecessor === clusterId ? each.lost : []))];
-  const isOut = (member: OldMember): boolean => member.state === 'replaced' || (isUnreachable(member) && isDeclared(member, declared));
-  if (members.filter((member) => !member.learner && !isOut(member)).length < majorityOf(members)) return undefined;
+  if (isForced === true && ownClusterOf(observed).members.length > 1)
+    return secondQuorumRefusal('remove force-new-cluster from its settings, then run the same command again');
+  if (!couldRegainQuorum(observed, lost)) return undefined;
+
   const rival = rivalsOf(observed, run.successor).find((each) => !isDeclaredLost(each, lost));
-  if (rival?.kind === 'predecessor') return new Refusal('second-quorum', message, rivalRefusal(rival).hint!, 'partial');
-  const own = observed.running.find((each) => each.clusterId === run.successor && !isOverruled(observed, each.clusterId));
-  const host = own === undefined ? rival?.host : hostOf(own.endpoint);
-  if (host !== undefined) {
-    const ifLost = own === undefined && rival?.isLive === false ? `. If it is off and stays off, add --lost ${rival.clusterId}` : '';
-    const join = command('etcd-warden', 'recover', '--join', host);
-    const hint = `to go back to the old cluster, run \`etcd-warden recover --undo\` on ${host}, then again on this host. To keep the cluster there, run \`${join}\`${ifLost}`;
-    return new Refusal('second-quorum', message, hint, 'partial');
+  if (rival?.kind === 'predecessor') return secondQuorumRefusal(rivalRefusal(rival).hint);
+  const successor = observed.running.find(({ clusterId }) => clusterId === run.successor && !isOverruled(observed, clusterId));
+  if (successor !== undefined) return secondQuorumRefusal(undoOrJoinHint(hostOf(successor.endpoint)));
+  if (rival !== undefined) {
+    const ifLost = rival.isLive ? '' : `. If it is off and stays off, add --lost ${rival.clusterId}`;
+    return secondQuorumRefusal(`${undoOrJoinHint(rival.host)}${ifLost}`);
   }
+
   if (run.mode !== 'join' || !mayRecoverThere(observed, run, { lost, joinedPeer })) return undefined;
   const joined = hostOf(run.joining.endpoint);
-  const hint = `run \`etcd-warden recover --undo\` on ${joined}, or start its old member, then again on this host. If that host is off and stays off, add ${command('--lost', joined)}`;
+  return secondQuorumRefusal(
+    `run \`etcd-warden recover --undo\` on ${joined}, or start its old member, then again on this host. If that host is off and stays off, add ${command('--lost', joined)}`,
+  );
+}
+
+/** Every voter counts that is not declared off, and whose address no other cluster has taken: its host can start it at any time. */
+function couldRegainQuorum(observed: Observation, lost: readonly string[]): boolean {
+  const { clusterId, members } = ownClusterOf(observed);
+  const recoveries = observed.successions.filter(({ predecessor }) => predecessor === clusterId);
+  const declared = [...lost, ...recoveries.flatMap((each) => each.lost)];
+  const staysOff = (member: OldMember): boolean => isUnreachable(member) && isDeclared(member, declared);
+  const voters = members.filter((member) => !member.learner && member.state !== 'replaced' && !staysOff(member));
+  return voters.length >= majorityOf(members);
+}
+
+function secondQuorumRefusal(hint: string): Refusal {
+  const message = 'the old member has its data again, but stays stopped: two clusters could have a quorum';
   return new Refusal('second-quorum', message, hint, 'partial');
 }
 
-function isOverruled({ clusters: [old], successions }: Observation, successor: string): boolean {
-  return supersededBy(successions, successor) === old!.clusterId;
+function undoOrJoinHint(host: string): string {
+  const join = command('etcd-warden', 'recover', '--join', host);
+  return `to go back to the old cluster, run \`etcd-warden recover --undo\` on ${host}, then again on this host. To keep the cluster there, run \`${join}\``;
+}
+
+function isOverruled(observed: Observation, successor: string): boolean {
+  return supersededBy(observed.successions, successor) === ownClusterOf(observed).clusterId;
 }
 
 /** A refused connection is no evidence: a successor may be starting, or about to be restarted. */
 function mayRecoverThere(observed: Observation, { joining, successor }: PastJoin, { lost, joinedPeer }: OldStart): boolean {
   if (successor !== undefined && isOverruled(observed, successor)) return false;
   const found = observed.running.find(({ endpoint }) => endpoint === joining.endpoint)?.clusterId ?? joinedPeer;
-  if (found !== undefined) return found !== observed.clusters[0]!.clusterId && !isOverruled(observed, found);
+  if (found !== undefined) return found !== ownClusterOf(observed).clusterId && !isOverruled(observed, found);
   const there = othersOf(observed.clusters).find(({ clientUrls }) => clientUrls.includes(joining.endpoint));
   return !isNamedIn(lost, hostOf(joining.endpoint)) && (there === undefined || !isDeclared(there, lost));
 }

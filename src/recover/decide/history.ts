@@ -1,6 +1,6 @@
 /** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
 import { command } from '../../util/quote.ts';
-import { isRunning, locationOf } from './members.ts';
+import { isRunning, locationOf, ownClusterOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
 
@@ -8,8 +8,7 @@ const EMPTIED = 'may have started without their data';
 
 /** For a cluster with a quorum, which is no proof that all is well. */
 export function findEmptiedQuorum(situation: SituationFacts, host: HostFacts): Refusal | undefined {
-  const { clusters, own, displaced, reported, stored } = situation;
-  const [current] = clusters;
+  const { own, displaced, reported, stored } = situation;
   if (displaced !== undefined) {
     const onDisk = `${host.dataDir} belongs to cluster ${displaced.clusterId}, at revision ${displaced.revision}`;
     return keepOwnData(`a different cluster has a quorum at revision ${reported}, but ${onDisk}`, host);
@@ -20,12 +19,14 @@ export function findEmptiedQuorum(situation: SituationFacts, host: HostFacts): R
       host,
     );
   if (stored === undefined || stored.isRestored) return undefined;
-  const difference = stored.clusterId === current!.clusterId ? `is at revision ${stored.revision}` : `is of cluster ${stored.clusterId}`;
+  const { clusterId } = ownClusterOf(situation);
+  const isSameCluster = stored.clusterId === clusterId;
+  const difference = isSameCluster ? `is at revision ${stored.revision}` : `is of cluster ${stored.clusterId}`;
   const running = stored.members.find(isRunning);
   return new Refusal(
     'other-history',
-    `cluster ${current!.clusterId} has a quorum at revision ${reported}, but the newest backup, ${stored.backupId}, ${difference}: the members ${EMPTIED}`,
-    running === undefined || stored.clusterId === current!.clusterId
+    `cluster ${clusterId} has a quorum at revision ${reported}, but the newest backup, ${stored.backupId}, ${difference}: the members ${EMPTIED}`,
+    running === undefined || isSameCluster
       ? `to go back to that backup, add ${stored.backupId}. If the running cluster is right, run \`etcd-warden accept-cluster\``
       : `${running.name} is still running: if it has the right data, add ${command('--endpoints', running.clientUrls.join(','))}`,
   );

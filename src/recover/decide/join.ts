@@ -2,14 +2,14 @@
 import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
 import { hostOf } from '../../restore-plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { majorityOf } from './members.ts';
-import { bindingRunOf, isHalfway, unfinishedRefusal } from './progress.ts';
+import { majorityOf, ownClusterOf } from './members.ts';
+import { effectiveRunOf, isHalfway, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
 
 /** A rebuild that no client has seen is taken back. Its data would not show which cluster the member belonged to. */
 export function joinStartOf(journal: PastRun | undefined, joinHost: string): JoinDecision['start'] | Refusal {
-  const run = bindingRunOf(journal);
+  const run = effectiveRunOf(journal);
   if (run?.mode === 'join' && run.state === 'running' && run.joining.host === joinHost) return 'resume';
   if (run === undefined || !isHalfway(run)) return 'new';
   if (run.mode === 'join' || run.rebuild.controlPlane !== undefined) return unfinishedRefusal(run);
@@ -17,40 +17,53 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
   return run.state === 'running' ? 'new' : unfinishedRefusal(run);
 }
 
-export function decideJoin({
-  command: { joinHost },
-  host,
-  journal,
-  situation,
-  target,
-}: Facts): Gather | Refusal | JoinDecision | NothingToDo {
-  const start = joinStartOf(journal, joinHost);
+export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | NothingToDo {
+  const { host, journal, situation, target } = facts;
+  const start = joinStartOf(journal, facts.command.joinHost);
   if (start instanceof Refusal) return start;
+
   const isOldMemberInPlace = start === 'new' || journal?.successor === undefined;
   if (isOldMemberInPlace && situation === undefined) return { action: 'gather', fact: 'situation' };
-  if (target === undefined) return { action: 'gather', fact: 'target' };
+  const probeTarget: Gather = { action: 'gather', fact: 'target' };
+  if (target === undefined) return probeTarget;
+
+  // Until the result is final, a `recover` on the other host may still be about to start.
   const { endpoint, found, isAnnounced, isFinal } = target;
   if (found.kind === 'barred') return new Refusal('disputed', found.refusal.message, found.refusal.hint ?? '');
-  const hasJoined = journal?.mode === 'join' && journal.state === 'finished' && journal.successor === host.clusterId;
-  const isHealthy = situation !== undefined && !situation.hasAlarm && isInQuorum(situation);
-  const isRepeated = found.kind === 'same' && hasJoined && isHealthy && !isAnnounced;
-  if ((found.kind === 'unrelated' || isRepeated) && !isFinal) return { action: 'gather', fact: 'target' };
-  if (isRepeated) return { action: 'none', why: 'joined' };
-  const hasRecovered = start === 'new' && journal?.mode === 'rebuild' && journal.successor === host.clusterId;
-  if (found.kind === 'unrelated') return unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered });
-  const healthy = situation?.reads.filter(({ outcome }) => outcome === 'ok') ?? [];
+  if (found.kind === 'unrelated') {
+    const hasRecovered = start === 'new' && hasBuiltOwnCluster(facts);
+    return isFinal ? unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered }) : probeTarget;
+  }
+  const isRepeatedCommand = found.kind === 'same' && !isAnnounced && isHealthyAfterJoin(facts);
+  if (isRepeatedCommand) return isFinal ? { action: 'none', why: 'joined' } : probeTarget;
+
   return {
     action: 'join',
     endpoint,
     start,
     succession: found.kind === 'successor' ? found.succession : undefined,
-    endsQuorum: situation !== undefined && isInQuorum(situation) && healthy.length <= majorityOf(situation.clusters[0]!.members),
+    endsQuorum: situation !== undefined && isNeededForQuorum(situation),
   };
 }
 
-function isInQuorum({ clusters: [cluster], reads }: SituationFacts): boolean {
-  const own = cluster!.members.find(({ state }) => state === 'self');
-  return reads.some(({ member, outcome }) => member === own?.name && outcome === 'ok');
+function hasBuiltOwnCluster({ host, journal }: Facts): boolean {
+  return journal?.mode === 'rebuild' && journal.successor === host.clusterId;
+}
+
+function isHealthyAfterJoin({ host, journal, situation }: Facts): boolean {
+  const hasJoined = journal?.mode === 'join' && journal.state === 'finished' && journal.successor === host.clusterId;
+  const isHealthy = situation !== undefined && !situation.hasAlarm && isInQuorum(situation);
+  return hasJoined && isHealthy;
+}
+
+function isNeededForQuorum(situation: SituationFacts): boolean {
+  const healthy = situation.reads.filter(({ outcome }) => outcome === 'ok');
+  return isInQuorum(situation) && healthy.length <= majorityOf(ownClusterOf(situation).members);
+}
+
+function isInQuorum(situation: SituationFacts): boolean {
+  const own = ownClusterOf(situation).members.find(({ state }) => state === 'self');
+  return situation.reads.some(({ member, outcome }) => member === own?.name && outcome === 'ok');
 }
 
 export function unrelatedRefusal(
@@ -86,33 +99,50 @@ export function targetOf(
   member: Joiner,
   known: readonly Succession[],
 ): Target {
-  const barred = (message: string, hint: string): Target => ({ kind: 'barred', refusal: new Refusal('disputed', message, hint) });
   if (clusterId === member.clusterId) return { kind: 'same', clusterId };
-  // Only the cluster's own records count as a claim. The others can add a dispute or a choice.
-  const claims = mergeSuccessions([...records, ...known.filter(({ id }) => records.some((each) => each.id === id))]);
-  // A member without data is known only by its name and address.
-  const lists = ({ members }: Succession): boolean =>
-    members.some(({ name, peerUrls }) => name === member.name && peerUrls.some((url) => member.peerUrls.includes(url)));
-  const predecessor = member.clusterId ?? claims.findLast(lists)?.predecessor;
-  const own = claims.findLast(({ successor }) => successor === clusterId);
-  if (own === undefined || predecessor === undefined) return { kind: 'unrelated', clusterId, predecessor: member.clusterId };
-  const related = successionsAround(claims, predecessor);
-  const standing = related.filter((each) => each.predecessor === predecessor && each.withdrawn !== true);
-  if (supersededBy(related, predecessor) === clusterId) {
-    const all = mergeSuccessions([...claims, ...known]);
-    const later = all.findLast(({ successor }) => successor === supersededBy(all, clusterId));
-    if (later === undefined) return { kind: 'successor', succession: standing.at(-1) ?? own };
-    return barred(
-      `cluster ${later.successor} has superseded cluster ${clusterId}: it was recovered on ${later.host} at ${later.time}`,
-      `run \`${command('etcd-warden', 'recover', '--join', later.host)}\``,
-    );
-  }
-  const disputed = standing.find((each) => winnerOf(each) !== each.successor);
-  if (disputed === undefined) return { kind: 'unrelated', clusterId, predecessor: member.clusterId };
-  return winnerOf(disputed) === undefined
-    ? barred(
-        `cluster ${predecessor} kept its quorum during the recovery, so the recovery may have been the mistake`,
-        '`etcd-warden doctor` shows the writes of both sides. Run `etcd-warden accept-cluster` on the side that you keep',
-      )
-    : barred(`an operator chose cluster ${predecessor} over the recovered one`, `run \`etcd-warden recover --undo\` on ${disputed.host}`);
+  const unrelated: Target = { kind: 'unrelated', clusterId, predecessor: member.clusterId };
+
+  // Only the cluster's own records show what it supersedes. Other copies of them can add a dispute or a choice.
+  const copies = known.filter(({ id }) => records.some((each) => each.id === id));
+  const merged = mergeSuccessions([...records, ...copies]);
+  const origin = merged.findLast(({ successor }) => successor === clusterId);
+  const predecessor = member.clusterId ?? merged.findLast((record) => listsMember(record, member))?.predecessor;
+  if (origin === undefined || predecessor === undefined) return unrelated;
+
+  const related = successionsAround(merged, predecessor);
+  const inForce = related.filter((each) => each.predecessor === predecessor && each.withdrawn !== true);
+  if (supersededBy(related, predecessor) !== clusterId) return findDispute(inForce) ?? unrelated;
+  const later = findLaterRecovery(mergeSuccessions([...merged, ...known]), clusterId);
+  return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin };
+}
+
+/** A member without data is known only by its name and address. */
+function listsMember({ members }: Succession, member: Joiner): boolean {
+  return members.some(({ name, peerUrls }) => name === member.name && peerUrls.some((url) => member.peerUrls.includes(url)));
+}
+
+function findLaterRecovery(records: readonly Succession[], clusterId: string): Target | undefined {
+  const newest = supersededBy(records, clusterId);
+  const later = records.findLast(({ successor }) => successor === newest);
+  if (later === undefined) return undefined;
+  return barred(
+    `cluster ${later.successor} has superseded cluster ${clusterId}: it was recovered on ${later.host} at ${later.time}`,
+    `run \`${command('etcd-warden', 'recover', '--join', later.host)}\``,
+  );
+}
+
+function findDispute(records: readonly Succession[]): Target | undefined {
+  const disputed = records.find((each) => winnerOf(each) !== each.successor);
+  if (disputed === undefined) return undefined;
+  const { predecessor, host } = disputed;
+  if (winnerOf(disputed) !== undefined)
+    return barred(`an operator chose cluster ${predecessor} over the recovered one`, `run \`etcd-warden recover --undo\` on ${host}`);
+  return barred(
+    `cluster ${predecessor} kept its quorum during the recovery, so the recovery may have been the mistake`,
+    '`etcd-warden doctor` shows the writes of both sides. Run `etcd-warden accept-cluster` on the side that you keep',
+  );
+}
+
+function barred(message: string, hint: string): Target {
+  return { kind: 'barred', refusal: new Refusal('disputed', message, hint) };
 }

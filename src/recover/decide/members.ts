@@ -7,6 +7,17 @@ import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
 import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, Read } from './types.ts';
 
+/** Returns the cluster of this host, which comes first in every list of clusters. */
+export function ownClusterOf({ clusters: [own] }: Pick<Observation, 'clusters'>): OldCluster {
+  if (own === undefined) throw new TypeError('the list of clusters is empty');
+  return own;
+}
+
+/** A member that is known only from `initial-cluster` has the ID 0. */
+export function hasMemberId({ id }: OldMember): boolean {
+  return id !== '0';
+}
+
 export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
   return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
 }
@@ -31,26 +42,37 @@ export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
   );
 }
 
-export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: Extract<Read, { outcome: 'unknown' }> };
+type InconclusiveRead = Extract<Read, { outcome: 'unknown' }>;
+
+export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: InconclusiveRead };
 
 /**
  * Only a linearizable read proves a quorum: a member remembers its leader for a while, and a learner forever. Voters
  * that run but cannot be read may have one, together with the voters that cannot be reached.
  * @param lost the values of `--lost`
  */
-export function quorumOf({ clusters: [cluster], reads }: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
+export function quorumOf(observed: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
+  const { reads } = observed;
   if (reads.some(({ outcome }) => outcome === 'ok')) return { state: 'yes' };
-  const voters = cluster!.members.filter(({ learner }) => !learner);
+  const voters = ownClusterOf(observed).members.filter(({ learner }) => !learner);
+  const inconclusive = inconclusiveReadsOf(voters, reads);
+  // Prefer a read that was sent, because it has etcd's own error.
+  const read = inconclusive.find((each) => reads.includes(each)) ?? inconclusive[0];
+  if (read === undefined) return { state: 'no' };
+  const mayBeCutOff = voters.filter((voter) => voter.state === 'unknown' && !isDeclared(voter, lost));
+  const mayHaveQuorum = inconclusive.length + mayBeCutOff.length >= majorityOf(voters);
+  return mayHaveQuorum ? { state: 'unknown', read } : { state: 'no' };
+}
+
+/** Returns one read for each voter that runs, but cannot be read. */
+function inconclusiveReadsOf(voters: readonly OldMember[], reads: readonly Read[]): InconclusiveRead[] {
   const endpoints = voters.filter(isRunning).flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const hint = `check the certificates and --user. A password goes only to the endpoints that you name: add ${command('--endpoints', endpoints.join(','))}`;
-  const unread = voters.flatMap(({ name, state }) => {
+  return voters.flatMap(({ name, state }) => {
     const read = reads.find(({ member }) => member === name);
     if (read !== undefined) return read.outcome === 'unknown' ? [read] : [];
     return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status', hint }] : [];
   });
-  const hidden = voters.filter((voter) => voter.state === 'unknown' && !isDeclared(voter, lost));
-  if (unread.length === 0 || unread.length + hidden.length < majorityOf(voters)) return { state: 'no' };
-  return { state: 'unknown', read: unread.find((read) => reads.includes(read)) ?? unread[0]! };
 }
 
 /**
@@ -122,10 +144,12 @@ export function findUndeclared(needed: readonly OldMember[], declared: readonly 
   const missing = needed.filter(({ peerUrls }) => !declared.some((each) => each.peerUrls.some((url) => peerUrls.includes(url))));
   if (missing.length === 0) return undefined;
   const names = needed.map(({ name }) => name);
-  return refused(
-    `${names.join(', ')} cannot be reached, but could have a quorum without this host${missing.length < needed.length ? `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost` : ''}`,
-    `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}${needed.some(({ state }) => state === 'stopped') ? '. For a member that `recover --join` has stopped, add its --survivor value instead' : ''}`,
-  );
+  let message = `${names.join(', ')} cannot be reached, but could have a quorum without this host`;
+  if (missing.length < needed.length) message += `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost`;
+  let hint = `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}`;
+  if (needed.some(({ state }) => state === 'stopped'))
+    hint += '. For a member that `recover --join` has stopped, add its --survivor value instead';
+  return refused(message, hint);
 }
 
 /** A member that has returned is no longer lost, so the steps wait until it has stopped. */

@@ -1,7 +1,7 @@
 /** What a journal says about the state of its host. */
 import { command } from '../../util/quote.ts';
 import { Refusal } from './refusal.ts';
-import type { PastRun } from './types.ts';
+import type { Command, PastRun } from './types.ts';
 
 /** After this step, the new cluster has taken the place of the old one. */
 export const RECORD_STEP = 'record';
@@ -12,12 +12,24 @@ export function isUnfinished(run: Pick<PastRun, 'state'> | undefined): boolean {
   return run?.state === 'running' || run?.state === 'undoing';
 }
 
+/** Whether the operator chose the source of a command or a rebuild. If not, the journal stores an empty string. */
+export function hasNamedSource({ named }: Pick<Command, 'named'>): boolean {
+  return named !== '';
+}
+
+/** Returns a field of the journal that an earlier step has set. */
+export function recordedIn<Run, Field extends keyof Run & string>(run: Run, field: Field): NonNullable<Run[Field]> {
+  const value = run[field];
+  if (value === undefined || value === null) throw new TypeError(`the journal lacks its ${field}`);
+  return value;
+}
+
 export function hasChangedHost({ wasStopped, done }: PastRun): boolean {
   return wasStopped === true || done.some((name) => name !== WAITING_STEP);
 }
 
-/** Returns the run unless it has changed nothing. Such a run binds no later one. */
-export function bindingRunOf<Run extends PastRun>(run: Run | undefined): Run | undefined {
+/** Returns the run unless it has changed nothing. A later command ignores such a run. */
+export function effectiveRunOf<Run extends PastRun>(run: Run | undefined): Run | undefined {
   return run?.state === 'running' && !hasChangedHost(run) ? undefined : run;
 }
 

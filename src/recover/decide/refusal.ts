@@ -22,6 +22,7 @@ export type Rule =
 export class Refusal extends WardenError {
   readonly action = 'refuse';
   readonly rule: Rule;
+  declare readonly hint: string;
 
   constructor(rule: Rule, message: string, hint: string, code: ErrorCode = 'refused') {
     super(code, message, { hint });

@@ -19,45 +19,120 @@ export interface Rival {
   readonly isLive: boolean;
 }
 
-/** @param successor the cluster that this host builds, which is no rival of itself */
-export function rivalsOf(observed: Observation, successor?: string): Rival[] {
-  const { clusters, claims, running } = observed;
-  const own = [...clusters.flatMap(({ clusterId }) => clusterId ?? []), ...(successor === undefined ? [] : [successor])];
-  // A successor may accept writes while it is contested.
-  const records = observed.successions.map(({ contested: _contested, ...record }): Succession => record);
-  const standing = records.filter(({ withdrawn }) => withdrawn !== true);
-  const family = new Set([...own, ...own.flatMap((id) => idsIn(successionsAround(standing, id)))]);
-  // A recovery that was undone says nothing about a rival that it had declared lost.
-  const recorded = new Set([...idsIn(standing), ...records.map((each) => each.successor)]);
-  const heads = new Set([...family].map((id) => supersededBy(records, id) ?? id));
-  const liveAt = (id: string): string | undefined => running.find(({ clusterId }) => clusterId === id)?.endpoint;
-  // A cluster that was declared lost has no listed members, so nothing else would notice its return.
-  const returned = clusters.flatMap(({ clusterId = '', members }) => (members.length === 0 && liveAt(clusterId) ? [clusterId] : []));
+/** The clusters that recoveries connect to this host. */
+interface Family {
+  /** The clusters that this recovery supersedes, and the one that it builds. */
+  readonly ownIds: readonly string[];
+  /** The own clusters, with all their predecessors and successors. */
+  readonly ids: ReadonlySet<string>;
+  /** All known succession records. A contested one counts as won by its successor, which may accept writes meanwhile. */
+  readonly records: readonly Succession[];
+}
 
-  const byRecord = [...[...heads].filter((id) => !own.includes(id)), ...returned].map((clusterId): Rival => {
-    const record = records.findLast((each) => each.successor === clusterId);
-    const endpoint = liveAt(clusterId) ?? claims.find((each) => each.successor === clusterId)?.clientUrl;
-    const isPredecessor = records.some((each) => each.predecessor === clusterId && (record === undefined || own.includes(each.successor)));
-    return {
-      clusterId,
-      kind: isPredecessor ? 'predecessor' : 'successor',
-      host: endpoint === undefined ? (record?.host ?? 'HOST') : hostOf(endpoint),
-      time: record?.time,
-      isLive: liveAt(clusterId) !== undefined,
-    };
-  });
-  const byClaim = claims
-    .filter((claim) => claim.successor !== successor && claim.predecessors.some((id) => family.has(id)))
-    .filter((claim) => claim.isLive || (!recorded.has(claim.successor) && !own.includes(claim.successor)))
-    .map(({ successor: clusterId, clientUrl, time, isLive }): Rival => {
-      return { clusterId, kind: 'claim', host: hostOf(clientUrl), time, isLive: isLive || liveAt(clusterId) !== undefined };
-    });
-  const addresses = othersOf(clusters).flatMap(({ clientUrls }) => clientUrls);
-  const byAddress = running
-    .filter(({ clusterId, endpoint, isIdentified }) => !isIdentified && !own.includes(clusterId) && addresses.includes(endpoint))
-    .map(({ clusterId, endpoint }): Rival => ({ clusterId, kind: 'unidentified', host: hostOf(endpoint), time: undefined, isLive: false }));
-  const all = [...byRecord, ...byClaim.toSorted((a, b) => Number(b.isLive) - Number(a.isLive)), ...byAddress];
-  return all.filter((rival) => all.find(({ clusterId }) => clusterId === rival.clusterId) === rival);
+/**
+ * The central safety rule: at most one cluster may accept writes, so a recovery starts none while it has a rival.
+ * A cluster is a rival if any of this is true:
+ *
+ * 1. The succession records show that it runs in place of a cluster of this host.
+ * 2. It was declared lost, and responds again.
+ * 3. Another recovery has claimed a cluster of the family, and is about to start it.
+ * 4. It runs at the address of an old member, and its records cannot be read.
+ *
+ * Each rival is listed once, for the first case that applies.
+ * @param successor the cluster that this host builds, which is no rival of itself
+ */
+export function rivalsOf(observed: Observation, successor?: string): Rival[] {
+  const family = familyOf(observed, successor);
+  return firstPerCluster([
+    ...supersedingRivals(observed, family),
+    ...returnedRivals(observed, family),
+    ...claimingRivals(observed, family, successor),
+    ...unidentifiedRivals(observed, family),
+  ]);
+}
+
+function familyOf({ clusters, successions }: Observation, successor: string | undefined): Family {
+  const ownIds = clusters.flatMap(({ clusterId }) => clusterId ?? []);
+  if (successor !== undefined) ownIds.push(successor);
+  const records = successions.map(({ contested: _contested, ...record }): Succession => record);
+  const inForce = records.filter(({ withdrawn }) => withdrawn !== true);
+  const relatives = ownIds.flatMap((id) => idsIn(successionsAround(inForce, id)));
+  return { ownIds, ids: new Set([...ownIds, ...relatives]), records };
+}
+
+/** Follows each cluster of the family to the one that runs in its place. That must be one of our own. */
+function supersedingRivals(observed: Observation, family: Family): Rival[] {
+  return [...family.ids]
+    .map((id) => supersededBy(family.records, id) ?? id)
+    .filter((id) => !family.ownIds.includes(id))
+    .map((id) => recordedRivalOf(id, observed, family));
+}
+
+/** A cluster that was declared lost has no listed members, so nothing else would notice its return. */
+function returnedRivals(observed: Observation, family: Family): Rival[] {
+  return observed.clusters
+    .filter(({ members }) => members.length === 0)
+    .flatMap(({ clusterId }) => clusterId ?? [])
+    .filter((id) => responds(id, observed))
+    .map((id) => recordedRivalOf(id, observed, family));
+}
+
+/** A claim counts while its process responds. One that is only stored counts until its outcome is known. Live rivals come first. */
+function claimingRivals(observed: Observation, family: Family, ownSuccessor: string | undefined): Rival[] {
+  return observed.claims
+    .filter((claim) => claim.successor !== ownSuccessor)
+    .filter((claim) => claim.predecessors.some((id) => family.ids.has(id)))
+    .filter((claim) => claim.isLive || !isOutcomeKnown(claim.successor, family))
+    .map((claim): Rival => ({
+      clusterId: claim.successor,
+      kind: 'claim',
+      host: hostOf(claim.clientUrl),
+      time: claim.time,
+      isLive: claim.isLive || responds(claim.successor, observed),
+    }))
+    .toSorted((a, b) => Number(b.isLive) - Number(a.isLive));
+}
+
+function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean {
+  const wasBuilt = records.some(({ successor }) => successor === clusterId);
+  // A recovery that was undone says nothing about a rival that it had declared lost.
+  const wasSuperseded = records.some(({ predecessor, withdrawn }) => predecessor === clusterId && withdrawn !== true);
+  return wasBuilt || wasSuperseded || ownIds.includes(clusterId);
+}
+
+/** Such a cluster may be unrelated. It does not count as live, so that the operator can overrule it. */
+function unidentifiedRivals({ clusters, running }: Observation, { ownIds }: Family): Rival[] {
+  const oldAddresses = othersOf(clusters).flatMap(({ clientUrls }) => clientUrls);
+  return running
+    .filter(({ endpoint }) => oldAddresses.includes(endpoint))
+    .filter(({ clusterId, isIdentified }) => !isIdentified && !ownIds.includes(clusterId))
+    .map(({ clusterId, endpoint }) => ({ clusterId, kind: 'unidentified', host: hostOf(endpoint), time: undefined, isLive: false }));
+}
+
+/** Adds what the refusal says about a rival: how it is related, and where and when it was recovered. */
+function recordedRivalOf(clusterId: string, { running, claims }: Observation, { ownIds, records }: Family): Rival {
+  const origin = records.findLast(({ successor }) => successor === clusterId);
+  const replacements = records.filter(({ predecessor }) => predecessor === clusterId);
+  const isOriginalCluster = origin === undefined && replacements.length > 0;
+  const precedesOwnCluster = replacements.some(({ successor }) => ownIds.includes(successor));
+  const live = running.find((each) => each.clusterId === clusterId);
+  const claim = claims.find(({ successor }) => successor === clusterId);
+  const endpoint = live?.endpoint ?? claim?.clientUrl;
+  return {
+    clusterId,
+    kind: isOriginalCluster || precedesOwnCluster ? 'predecessor' : 'successor',
+    host: endpoint === undefined ? (origin?.host ?? 'HOST') : hostOf(endpoint),
+    time: origin?.time,
+    isLive: live !== undefined,
+  };
+}
+
+function responds(clusterId: string, { running }: Observation): boolean {
+  return running.some((each) => each.clusterId === clusterId);
+}
+
+export function firstPerCluster(rivals: readonly Rival[]): Rival[] {
+  return rivals.filter((rival) => rival === rivals.find(({ clusterId }) => clusterId === rival.clusterId));
 }
 
 function idsIn(records: readonly Succession[]): string[] {

@@ -1,8 +1,18 @@
 /** Decides `recover --undo`. */
 import { supersededBy } from '../../format/succession.ts';
 import { command as commandOf } from '../../util/quote.ts';
-import { isDeclared, isNamedIn, isRunning, isUnreachable, locationOf, majorityOf, mustBeDeclared, quorumOf } from './members.ts';
-import { mayBeInUse } from './progress.ts';
+import {
+  isDeclared,
+  isNamedIn,
+  isRunning,
+  isUnreachable,
+  locationOf,
+  majorityOf,
+  mustBeDeclared,
+  ownClusterOf,
+  quorumOf,
+} from './members.ts';
+import { mayBeInUse, recordedIn } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Facts, Gather, NothingToDo, Observation, PastRebuild, UndoDecision } from './types.ts';
 
@@ -27,15 +37,18 @@ export function decideUndo({ command, host, journal: run, successor }: Facts): G
 
 /** The host of the recovery comes last, and ends the new cluster. */
 function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Refusal | UndoDecision {
-  const later = supersededBy(successions, run.successor!);
-  if (later !== undefined && run.rebuild.clusters.every(({ clusterId }) => clusterId !== later))
+  const later = supersededBy(successions, recordedIn(run, 'successor'));
+  if (later !== undefined && run.rebuild.clusters.every(({ clusterId }) => clusterId !== later)) {
+    const host = successions.findLast(({ successor }) => successor === later)?.host ?? 'HOST';
     return new Refusal(
       'successor-in-use',
       `cluster ${later} has superseded the cluster of this recovery since`,
-      `undo that recovery first, or run \`${commandOf('etcd-warden', 'recover', '--join', successions.findLast((each) => each.successor === later)?.host ?? 'HOST')}\``,
+      `undo that recovery first, or run \`${commandOf('etcd-warden', 'recover', '--join', host)}\``,
     );
-  const running = clusters[0]!.members.filter(isRunning);
-  if (running.length === 0) return { ...UNDO, cluster: clusters[0], undeclared: mustBeDeclared(clusters) };
+  }
+  const cluster = ownClusterOf({ clusters });
+  const running = cluster.members.filter(isRunning);
+  if (running.length === 0) return { ...UNDO, cluster, undeclared: mustBeDeclared(clusters) };
   return new Refusal(
     'successor-in-use',
     `the new cluster has ${running.length === 1 ? 'another running member' : 'other running members'}: ${running.map(({ name }) => name).join(', ')}`,
@@ -45,16 +58,17 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
 
 /** A host that joined is removed first, so the others need the majority of a smaller cluster. */
 function decideLeave(observed: Observation, lost: readonly string[]): Refusal | UndoDecision {
-  const [cluster] = observed.clusters;
-  const isVoter = cluster!.members.some(({ state, learner }) => state === 'self' && !learner);
-  const staying = cluster!.members.filter(({ state, learner }) => state !== 'self' && !learner);
+  const cluster = ownClusterOf(observed);
+  const isVoter = cluster.members.some(({ state, learner }) => state === 'self' && !learner);
+  const staying = cluster.members.filter(({ state, learner }) => state !== 'self' && !learner);
   const quorum = quorumOf(observed, []);
+  const isGivenUp = cluster.clusterId !== undefined && isNamedIn(lost, cluster.clusterId);
   // A member that stops without having left counts against the quorum of the others.
-  if (quorum.state === 'unknown' && !isNamedIn(lost, cluster!.clusterId!))
+  if (quorum.state === 'unknown' && !isGivenUp)
     return new Refusal(
       'quorum-unknown',
-      `this host cannot leave cluster ${cluster!.clusterId}, because ${quorum.read.member} cannot be read: ${quorum.read.reason}`,
-      `${quorum.read.hint ?? 'check the certificates and --user'}. To stop this member even if that ends the quorum, add --lost ${cluster!.clusterId}`,
+      `this host cannot leave cluster ${cluster.clusterId}, because ${quorum.read.member} cannot be read: ${quorum.read.reason}`,
+      `${quorum.read.hint ?? 'check the certificates and --user'}. To stop this member even if that ends the quorum, add --lost ${cluster.clusterId}`,
     );
   const mayHaveQuorum = quorum.state !== 'no';
   const endsQuorum = isVoter && mayHaveQuorum && staying.filter(isRunning).length < majorityOf(staying);
@@ -63,7 +77,7 @@ function decideLeave(observed: Observation, lost: readonly string[]): Refusal | 
   const names = off.map(({ name }) => name);
   return new Refusal(
     'ends-quorum',
-    `cluster ${cluster!.clusterId} would lose its quorum without this host, because ${names.join(', ')} cannot be reached`,
+    `cluster ${cluster.clusterId} would lose its quorum without this host, because ${names.join(', ')} cannot be reached`,
     `start ${names.join(', ')} first. To end that cluster anyway, add ${commandOf('--lost', names.join(','))}`,
   );
 }

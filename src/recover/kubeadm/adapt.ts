@@ -9,6 +9,7 @@ import { readText } from '../../platform/instances/files.ts';
 import { locateManifest, startPods, stopControlPlane } from '../../platform/service/static-pods.ts';
 import { type Absences, lostHostsOf } from '../decide/members.ts';
 import { type JoinJournal, keepOriginal, type RebuildJournal, type SavedJournal, saveJournal } from '../journal.ts';
+import { isOwnAddress } from './addresses.ts';
 import { checkEndpoint, readEndpoint, readLocalConnection } from './api-server.ts';
 import {
   ADMIN_KUBECONFIG,
@@ -22,7 +23,6 @@ import {
 } from './client.ts';
 import { KUBELET_KUBECONFIG } from './kubelet.ts';
 import { describePod } from './manifests.ts';
-import { isOwnAddress } from './rebuild.ts';
 import { publishServer, retry } from './register.ts';
 
 const BINDINGS = '/apis/rbac.authorization.k8s.io/v1/clusterrolebindings';

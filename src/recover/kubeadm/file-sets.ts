@@ -9,9 +9,10 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { listNames, MAX_FILE_BYTES } from '../../platform/instances/files.ts';
 import { readManifestFiles } from '../../platform/instances/pods.ts';
-import { MANIFESTS } from '../../platform/static-pods.ts';
+import { manifestOf, MANIFESTS } from '../../platform/static-pods.ts';
 import type { Store } from '../../store/types.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
+import { describePod } from './manifests.ts';
 
 export interface FileContent {
   readonly content: Buffer;
@@ -97,4 +98,16 @@ export async function readArchive(name: string, tar: AsyncIterable<Buffer>): Pro
 
 export function textIn({ files }: FileSet, path: string): string | undefined {
   return files.get(path)?.content.toString();
+}
+
+/** Returns a file that kubeadm always writes. */
+export function generatedText(generated: FileSet, path: string): string {
+  const text = textIn(generated, path);
+  if (text === undefined) throw new TypeError(`kubeadm has not generated ${path}`);
+  return text;
+}
+
+/** The description is empty if the set lacks that manifest. */
+export function describeApiServer(set: FileSet): ReturnType<typeof describePod> {
+  return describePod(textIn(set, manifestOf('kube-apiserver')) ?? '');
 }

@@ -9,6 +9,7 @@ import type { RecoverContext } from '../context.ts';
 import { saveControlPlane, withControlPlane } from '../control-plane.ts';
 import { lostAfterResume, locationOf, othersOf, resolveLost } from '../decide/members.ts';
 import { hasApiServer } from '../decide/order.ts';
+import { recordedIn } from '../decide/progress.ts';
 import type { Command, OldCluster, OldMember, RebuildDecision } from '../decide/types.ts';
 import { readForeignData } from '../host/later-data.ts';
 import { checkHost } from '../host/local-member.ts';
@@ -160,7 +161,7 @@ async function finish(host: HostRun, journal: RebuildJournal, request: RebuildRe
   progress({ step: 'endpoint', message: "checking the cluster's endpoint, the kubelet and the nodes" });
   const oldHosts = namesOf(othersOf(rebuild.clusters));
   const isAwaited = (node: string): boolean => journal.moved === undefined && !oldHosts.includes(node);
-  const revision = BigInt(journal.restoreRecord!.revision);
+  const revision = BigInt(recordedIn(journal, 'restoreRecord').revision);
   const health = hasApiServer(member) ? await checkHealth(member, { revision, isAwaited }, signal) : undefined;
   const endpoint = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
   if (!(endpoint instanceof Error)) return { journal, outcome, kept, version, health, endpoint };

@@ -140,7 +140,7 @@ export const TASKS = {
         }
         return false;
       });
-    const responding = await new AddressProbe(context.member, context).sight([]);
+    const responding = await new AddressProbe(context.member, context).responses();
     return (await Promise.all(responding.map(({ endpoint }) => search(endpoint).catch(() => false)))).includes(true);
   },
 
@@ -151,7 +151,7 @@ export const TASKS = {
   /** Whether the pods have a quorum on other data than that of this recovery. */
   async hasQuorum({ successor }: BuiltCluster, context: TaskContext): Promise<boolean> {
     const probe = new AddressProbe(context.member, context);
-    const old = (await probe.sight([])).filter(({ clusterId }) => clusterId !== successor);
+    const old = (await probe.responses()).filter(({ clusterId }) => clusterId !== successor);
     const reads = old.map(({ endpoint }) =>
       withMember(accessOf(context.cluster), endpoint, (client) => client.linearizableRead(context.signal)),
     );
@@ -255,7 +255,7 @@ async function verifyMembers({ rebuild, restoreRecord }: BuiltCluster, { cluster
 /** Each member has a database of its own. A defragmentation pauses it, so the leader comes last. */
 async function makeRoomInMembers(context: TaskContext): Promise<StepNote[]> {
   const quota = await readQuota(context);
-  const statuses = (await new AddressProbe(context.member, context).sight([])).flatMap(({ status }) => status ?? []);
+  const statuses = (await new AddressProbe(context.member, context).responses()).flatMap(({ status }) => status ?? []);
   const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
   const notes = new Set<string>();
   for (const { endpoint } of new Set([...followers, ...statuses]))

@@ -1,7 +1,7 @@
 /** One seeded story: disasters, operators who type any command on any host, and then an operator who follows the advice. */
 import { WardenError } from '../../../src/errors.ts';
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
-import { bindingRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
+import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
 import { ManualOperator, settle } from './by-hand.ts';
@@ -260,7 +260,7 @@ class Story {
     const hasData = (): boolean =>
       world.store.backups.length > 0 || alive().some(({ data, journal }) => (data ?? journal?.old) !== undefined);
     const outsiders = (): Host[] =>
-      alive().filter((host) => world.quorums()[0]?.includes(host) !== true || isUnfinished(bindingRunOf(host.journal)));
+      alive().filter((host) => world.quorums()[0]?.includes(host) !== true || isUnfinished(effectiveRunOf(host.journal)));
     for (let round = 0; outsiders().length > 0 && hasData() && world.isCovered; round++) {
       if (world.isManual && round === MANUAL_ADVICE_ROUNDS) return;
       if (round === ADVICE_ROUNDS) world.fail('the advice does not end in a healthy cluster');

@@ -170,7 +170,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     reachedStore &&= host.reachesStore;
     yield;
     let gate = gateOf(journal, [], stored, run);
-    for (let polls = 0; gate.action === 'outwait' && polls < MAX_POLLS; polls++) {
+    for (let polls = 0; gate.action === 'await-withdrawal' && polls < MAX_POLLS; polls++) {
       yield;
       if (run.hasStore && host.reachesStore) stored = readStore(world, host);
       gate = gateOf(journal, [], stored, run);

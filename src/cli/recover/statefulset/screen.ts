@@ -7,7 +7,7 @@ import type { Confirmation } from '../../../recover/statefulset/run.ts';
 import type { Session } from '../../../recover/statefulset/session.ts';
 import type { Step } from '../../../step.ts';
 import type { CommandResult } from '../../command.ts';
-import { ask, type Screen, type Subject } from '../call.ts';
+import { confirmScreen, type Screen, type Subject } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
 
 const OBJECTIONS = { 'other-history': ', but not the history of the backups', superseded: ', of a cluster that was superseded' };
@@ -77,7 +77,7 @@ export async function confirmPlan(
   plan: SetChange,
   { what, subject, screen }: PodQuestion,
 ): Promise<Answer> {
-  const answer = await ask(subject, screen, { what, ...declarationsOf(plan, findings.pods, session.journal) });
-  if (!Array.isArray(answer)) return { kind: 'dry-run', result: answer };
-  return { kind: 'confirmed', loss: screen.loss, lost: answer.map(({ name }) => name) };
+  const answer = await confirmScreen(subject, screen, { what, ...declarationsOf(plan, findings.pods, session.journal) });
+  if (answer.kind === 'dry-run') return answer;
+  return { kind: 'confirmed', loss: screen.loss, lost: answer.lost.map(({ name }) => name) };
 }

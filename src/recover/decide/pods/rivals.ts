@@ -32,5 +32,5 @@ export function findRivalAtStart(
   const observed = { ...recorded, clusters: run.rebuild.clusters, reads: [], running: [] };
   const refusal = settleRivals(observed, run, []);
   if (!(refusal instanceof Refusal)) return undefined;
-  return { refusal, mayGiveWay: evaluateOthers(observed, run, []).action === 'outwait' };
+  return { refusal, mayGiveWay: evaluateOthers(observed, run, []).action === 'await-withdrawal' };
 }
