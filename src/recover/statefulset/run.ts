@@ -18,7 +18,7 @@ import type { Session } from './session.ts';
 import { type PodRun, type PodStep, rebuildWorkOf, undoWorkOf } from './steps.ts';
 
 const PRE_STOP_WARNING =
-  'with a quorum, a pod of this chart removes its member when it stops. After `--undo`, `recover` may have to add them again';
+  'with a quorum, the preStop hook of this chart may remove the member of a pod that stops. After `--undo`, `recover` may have to add them again';
 
 /** Nothing has been changed yet. */
 export interface PreparedRun {
