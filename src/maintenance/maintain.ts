@@ -61,6 +61,7 @@ export async function maintain(
   return withResources(request, context, prefetched, async (resources) => {
     const { cluster, access, maintenanceClient, record, probe } = resources;
     const { observation, roundRequest, policy, plan: initialPlan } = await probeAndPlan(request, context, resources);
+    // If only learners are configured, start again through the voters, because a learner cannot grant the lock.
     const voters = prefetched.access === undefined ? voterFallbackAccess(access, observation.state.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
     for (const note of observation.notes) context.logger.warn({ cluster: cluster.name }, note);
@@ -196,7 +197,10 @@ async function probeAndPlan(
   return { observation, roundRequest, policy, plan: plan(observation.state, policy, roundRequest) };
 }
 
-/** @param manual an operator has confirmed the work, so only the flags of this command limit it */
+/**
+ * Marks explicitly set options as `binding`: they also limit NOSPACE recovery, which defaults must not delay.
+ * @param manual an operator has confirmed the work, so only the flags of this command limit it
+ */
 export function policyOf(config: MaintenanceConfig, manual: boolean): Policy {
   const { emergencyKeep, allowSingleMember, settle } = config.setBy;
   const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !manual);

@@ -31,6 +31,7 @@ export async function performRestore(
 ): Promise<PerformedRestore> {
   const [refusal] = prepared.refusals;
   if (refusal !== undefined) throw refusal;
+  // A failed build rolls back its directories, so only the hint about other backups is added here.
   const built = await buildMembers(prepared.request, context).catch((error: unknown) => {
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });

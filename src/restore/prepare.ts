@@ -17,7 +17,7 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from './prepare/t
 export type { PreparedRestore, RestoreInputs, RestoreOptions };
 
 /**
- * The caller must close the result.
+ * Returns the refusals of the checks instead of throwing them, so that a plan can show them all. The caller must close the result.
  * @throws WardenError for invalid options, or if there is no such backup
  */
 export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {

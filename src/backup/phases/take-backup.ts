@@ -51,6 +51,7 @@ async function backUpUnderLock(run: BackupRun): Promise<TakenBackup> {
     // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
     const catalog = await listStores(run, initialView);
     warnIfSuperseded(run, catalog, initialView);
+    // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
     const view = await probeAgainIfStale(run, catalog, initialView);
     const assignment = assignLineage(catalog, view, request, randomBytes);
 
@@ -80,6 +81,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     files = await startReadingHostFiles(run, id);
     // The uploads run during the stream, and complete only if the snapshot is accepted.
     streamed = await receiveFromAnyMember(run, sources.candidates, target, checks);
+    // A failed proof does not discard the backup, which may be the only copy. The manifest records the verdict.
     const snapshot = await finishChecks(run, checks, { id, streamed, files });
 
     const signer = openSigner(run);

@@ -12,10 +12,15 @@ export interface CommandConfig {
   readonly local: LocalEtcd;
   /** The flags, with `--config` for a file that is not the default. */
   readonly options: Options;
+  /** Loads the configuration again with its stores, so that a command that works without them can look for a recovery. */
   readonly loadWithStores: () => LoadedConfig | undefined;
 }
 
-/** @throws ConfigError */
+/**
+ * Flags override environment variables, which override the file. With a file, most cluster and store flags are errors,
+ * and their environment variables are ignored. An etcd of this host is detected only if no connection is configured.
+ * @throws ConfigError
+ */
 export async function loadCommandConfig(request: CommandRequest): Promise<CommandConfig> {
   const input = loadInputOf(request);
   const configured = loadConfig(input);

@@ -68,6 +68,10 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
   return withHost(host, { dryRun: options.dryRun === true, signal }, (found) => planAndRun({ ...opened, ...found }, host));
 }
 
+/**
+ * Decides what this host needs, and runs it. A repair replaces this member in a cluster that has a quorum. A rebuild
+ * starts a new cluster from this host, which the other hosts then join.
+ */
 async function planAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;

@@ -55,6 +55,7 @@ async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['p
           return dispatch({ invocation, settings, inputs, pods });
         });
       },
+      // Do not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned.
       { quick: true, signed: true },
     );
   } catch (error) {

@@ -115,6 +115,7 @@ async function queryMembersAndStores(invocation: StatusInvocation, cluster: Clus
   catalog?.catch(() => undefined);
 
   const [view, host, maintenance, listing, work] = await Promise.all([
+    // The write probe changes no key: it lists the alarms, which passes through the raft log like a write.
     probing.then((probed) => probeWrites(accessOf(cluster), probed, signal)).catch(asError),
     optionalView.then((probed) => examineHost(cluster, probed, () => catalog, signal)),
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog })).catch(asError),

@@ -15,6 +15,7 @@ import type { StatusInvocation } from './flags.ts';
 import { clusterFactsOf, gatherStatus, type StatusFacts } from './gather.ts';
 import { statusJson, type StatusReport, statusText } from './report.ts';
 
+/** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/faults.ts` cause exit code 1. */
 export async function status(invocation: StatusInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   if (options.watched === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);

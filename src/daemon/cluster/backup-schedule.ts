@@ -259,6 +259,7 @@ export class BackupSchedule {
     return newestMs !== undefined && newestMs >= slotMs && newestMs <= clock.now();
   }
 
+  /** Queues the job that calls `runBackup` in a child process. It backs up a new generation too, because no operator can be prompted. */
   #submitBackup(slotMs: number | undefined): ActiveBackup {
     const { clock, queue } = this.#context;
     const { name, backup } = this.#config;

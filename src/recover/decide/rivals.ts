@@ -15,7 +15,7 @@ export interface Rival {
   readonly kind: 'successor' | 'claim' | 'unidentified' | 'predecessor';
   readonly host: string;
   readonly time: string | undefined;
-  /** It responds, so no operator can declare it lost. */
+  /** The rival responds, so no operator can declare it lost. This is false for an `unidentified` rival, which may be unrelated. */
   readonly isLive: boolean;
 }
 
@@ -37,6 +37,9 @@ interface Family {
  * 2. It was declared lost, and responds again.
  * 3. Another recovery has claimed a cluster of the family, and is about to start it.
  * 4. It runs at the address of an old member, and its records cannot be read.
+ *
+ * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
+ * again during the steps, because a rival may appear after the confirmation.
  *
  * Each rival is listed once, for the first case that applies.
  * @param successor the cluster that this host builds, which is no rival of itself

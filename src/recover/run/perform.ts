@@ -31,6 +31,7 @@ export interface PreparedRun {
 
 /**
  * Runs the steps that are left. A new journal replaces that of the last run.
+ * A failure leaves the finished steps in place, so that the same command can resume. `--undo` reverts them.
  * @param loss what the operator has seen
  */
 export async function perform<Journal extends SavedJournal>(
