@@ -336,3 +336,9 @@ describe('the order of the steps', () => {
     expect(undoOrder(kubeadm, rebuildRun({ claimSerial: 1 }))).toContain('undo-withdraw');
   });
 });
+
+test('an unreadable cluster at an old address cannot be declared lost while it runs, and the hint does not offer that', () => {
+  const running = [{ clusterId: 'b2', endpoint: 'https://10.0.0.2:2379', isIdentified: false }];
+  const decision = decideOn({ command: { lost: ['b2'] }, situation: situation(['self', 'replaced'], { running }) });
+  expect(decision).toMatchObject({ rule: 'rival', hint: expect.stringMatching(/stop its etcd until this command has finished$/) });
+});

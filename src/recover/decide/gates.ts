@@ -76,7 +76,7 @@ export function findSecondQuorum(observed: Observation, run: PastRun, { lost, jo
   if (!couldRegainQuorum(observed, lost)) return undefined;
 
   const rival = rivalsOf(observed, run.successor).find((each) => !isDeclaredLost(each, lost));
-  if (rival?.kind === 'predecessor') return secondQuorumRefusal(rivalRefusal(rival).hint);
+  if (rival?.kind === 'predecessor' || rival?.kind === 'unidentified') return secondQuorumRefusal(rivalRefusal(rival).hint);
   const successor = observed.running.find(({ clusterId }) => clusterId === run.successor && !isOverruled(observed, clusterId));
   if (successor !== undefined) return secondQuorumRefusal(undoOrJoinHint(hostOf(successor.endpoint)));
   if (rival !== undefined) {

@@ -15,7 +15,7 @@ export interface Rival {
   readonly kind: 'successor' | 'claim' | 'unidentified' | 'predecessor';
   readonly host: string;
   readonly time: string | undefined;
-  /** The rival responds, so no operator can declare it lost. This is false for an `unidentified` rival, which may be unrelated. */
+  /** The rival responds, so no operator can declare it lost. */
   readonly isLive: boolean;
 }
 
@@ -103,13 +103,13 @@ function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean
   return wasBuilt || wasSuperseded || ownIds.includes(clusterId);
 }
 
-/** Such a cluster may be unrelated. It does not count as live, so that the operator can overrule it. */
+/** Such a cluster may be unrelated. Nothing shows that, so the operator has to stop it during the recovery. */
 function unidentifiedRivals({ clusters, running }: Observation, { ownIds }: Family): Rival[] {
   const oldAddresses = othersOf(clusters).flatMap(({ clientUrls }) => clientUrls);
   return running
     .filter(({ endpoint }) => oldAddresses.includes(endpoint))
     .filter(({ clusterId, isIdentified }) => !isIdentified && !ownIds.includes(clusterId))
-    .map(({ clusterId, endpoint }) => ({ clusterId, kind: 'unidentified', host: hostOf(endpoint), time: undefined, isLive: false }));
+    .map(({ clusterId, endpoint }) => ({ clusterId, kind: 'unidentified', host: hostOf(endpoint), time: undefined, isLive: true }));
 }
 
 /** Adds what the refusal says about a rival: how it is related, and where and when it was recovered. */
@@ -165,7 +165,7 @@ export function rivalRefusal({ clusterId, kind, host, time, isLive }: Rival, may
     return new Refusal(
       'rival',
       `cluster ${clusterId} runs on ${host}, and may have superseded this one: its records cannot be read from here`,
-      `if it was recovered there, run ${join}. If it is unrelated, add --lost ${clusterId}`,
+      `if it was recovered there, run ${join}. If it is unrelated, stop its etcd until this command has finished`,
     );
   const found =
     kind === 'claim'
