@@ -28,7 +28,7 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
   const { config, logger } = context;
   const cluster = clusterOf(config, request.cluster);
   return withStores(config, cluster.backup.stores, logger, async (stores) => {
-    const { result } = await takeBackups({ freeUpSpace: true, ...request }, stores, context);
+    const { result } = await backUpEachCluster({ freeUpSpace: true, ...request }, stores, context);
     return result;
   });
 }
@@ -39,7 +39,7 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
  * After a recovery, the old members may be that majority, so each other cluster of the recovery is backed up too. If
  * the first cluster is superseded, the result or error is that of its successor.
  */
-export async function takeBackups(
+export async function backUpEachCluster(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,

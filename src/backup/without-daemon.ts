@@ -6,7 +6,7 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { takeBackups, type BackupRequest, type BackupResult } from './backup.ts';
+import { backUpEachCluster, type BackupRequest, type BackupResult } from './backup.ts';
 import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
 
@@ -42,7 +42,7 @@ export async function backUpTo(
       logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
     });
   };
-  const { result: taken, catalog, backups } = await takeBackups({ ...request, freeUpSpace: prune }, stores, context, sweep);
+  const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, sweep);
   const maxAgeMs = maxAgeFor(backup, backups);
   const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(backups, maxAgeMs)] };
   // After a partial backup, an older complete one is still needed.

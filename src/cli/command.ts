@@ -40,7 +40,7 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
   readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
-  readonly changes?: true;
+  readonly hasSideEffects?: true;
   run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
   ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;

@@ -34,7 +34,7 @@ export async function takeBackup(
 ): Promise<TakenBackup> {
   const run = openRun(request, stores, context, hooks);
   try {
-    return await backUpUnderLock(run);
+    return await lockAndBackUp(run);
   } catch (error) {
     const hasTimedOut = run.timeoutSignal.aborted && !run.callerSignal.aborted;
     throw hasTimedOut ? timeoutError(run.cluster, error) : error;
@@ -44,7 +44,7 @@ export async function takeBackup(
 }
 
 /** Decides whether a new snapshot is needed, and then takes it. */
-async function backUpUnderLock(run: BackupRun): Promise<TakenBackup> {
+async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
   const { request, cluster, lock, context } = run;
   try {
     const initialView = await probeAndLock(run);

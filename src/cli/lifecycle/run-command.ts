@@ -29,7 +29,7 @@ export async function runCommand(request: CommandRequest): Promise<number> {
   const reporter = await Reporter.open(request, config);
   reporter.reportConfigNotes();
   // A command that makes changes ignores a closed pipe, so that `| head` cannot stop it halfway.
-  if (definition.changes === true) keepRunningOnClosedPipe();
+  if (definition.hasSideEffects === true) keepRunningOnClosedPipe();
 
   const stop = stopOnSignals((name) => reporter.reportSignal(name));
   try {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { takeBackups } from '../../../src/backup/backup.ts';
+import { backUpEachCluster } from '../../../src/backup/backup.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { hex } from '../../../src/etcd/ids.ts';
@@ -117,7 +117,7 @@ test.concurrent('old members that return are told to join, on both sides, and th
   const mixed = loadConfig({ flags: { endpoints, to: [store], stateDir: join(directory, 'state') }, env: {} }).config;
   const failing = (which: number, calls = 0) =>
     withStores(mixed, mixed.clusters['default']!.backup.stores, silentLogger, (stores) =>
-      takeBackups(
+      backUpEachCluster(
         { cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' },
         stores,
         { ...context, config: mixed, progress: () => {} },

@@ -22,7 +22,7 @@ export const definition = defineCommand({
   ],
   uses: ['stores'],
   connects: () => true,
-  changes: true,
+  hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) => {
     const { loaded } = invocation;

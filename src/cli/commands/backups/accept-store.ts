@@ -10,7 +10,7 @@ export const definition = defineCommand({
     ['etcd-warden accept-store local --config /etc/etcd-warden/config.yaml', 'a configured store'],
   ],
   shows: ['state-dir'],
-  changes: true,
+  hasSideEffects: true,
   async run({ arguments: [name = ''], loaded: { config } }) {
     const store = config.stores[name];
     if (store !== undefined && store.type !== 'local')

@@ -60,7 +60,7 @@ export const definition = defineCommand({
   ],
   uses: ['etcd', 'stores'],
   describes: NAMES_CLUSTER,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { loaded, context, output } = invocation;
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));

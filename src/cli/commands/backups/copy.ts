@@ -23,7 +23,7 @@ export const definition = defineCommand({
   options: [['--missing', 'copy every backup that the destination lacks']],
   shows: ['from', 'to'],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { arguments: args, options, context, loaded, output } = invocation;
     const [id] = args;

@@ -11,7 +11,7 @@ export const definition = defineCommand({
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
   options: [['--store <name>', 'delete the backup only from this store']],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores: all, cluster, catalog, settings }) => {

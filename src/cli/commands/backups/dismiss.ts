@@ -17,7 +17,7 @@ export const definition = defineCommand({
   ],
   options: [['--reason <text>', 'why the cluster was decommissioned']],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { selected, wholeConfig = invocation.loaded.config } = invocation.loaded;
     const fullName = invocation.arguments[0]!;

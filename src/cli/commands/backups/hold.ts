@@ -10,7 +10,7 @@ export const definition = defineCommand({
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
   options: [['--reason <text>', 'why the backup must be kept']],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {

@@ -25,7 +25,7 @@ export const definition = defineCommand({
   shows: ['to', 'recipients', 'identity-file', 'signing-key-file'],
   uses: ['stores'],
   describes: NAMES_CLUSTER,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
     const [{ parseTimeOption }, { importSnapshot }] = await Promise.all([

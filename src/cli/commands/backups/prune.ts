@@ -21,7 +21,7 @@ export const definition = defineCommand({
   options: [['--dry-run', 'only show what would be removed'], YES],
   shows: [...RETENTION_FLAGS, 'changes-keep'],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       if (settings === undefined)

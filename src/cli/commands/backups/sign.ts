@@ -20,7 +20,7 @@ export const definition = defineCommand({
   options: [['--dry-run', 'only show which backups would be signed'], YES],
   shows: ['signing-key-file', 'signing-trusted'],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { options, context, json, output, arguments: args } = invocation;

@@ -43,7 +43,7 @@ export const definition = defineCommand({
   options: FLAGS,
   shows: ['identity-file'],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   watchedPrefixes: true,
   async run(invocation) {
     const { options } = invocation;

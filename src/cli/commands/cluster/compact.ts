@@ -17,7 +17,7 @@ export const definition = defineCommand({
   shows: ['metrics-url', 'quota'],
   uses: ['etcd'],
   maintenanceFlags: true,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const text = invocation.options.keep;
     const keep = parseHistory(text);

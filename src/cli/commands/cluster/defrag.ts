@@ -26,7 +26,7 @@ export const definition = defineCommand({
   shows: ['metrics-url', 'quota', 'max-freeze', 'settle', 'restart-quiet', 'emergency-keep', 'emergency-keep-revisions', 'quota-share'],
   uses: ['etcd'],
   maintenanceFlags: true,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { options } = invocation;
     const members = (options.member ?? []).flatMap((names) => names.split(',')).filter(Boolean);

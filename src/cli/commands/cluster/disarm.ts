@@ -14,7 +14,7 @@ export const definition = defineCommand({
   shows: ['metrics-url', 'quota', 'quota-share'],
   uses: ['etcd'],
   maintenanceFlags: true,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { runManualMaintenance } = await import('../../maintenance/manual-maintenance.ts');
     return runManualMaintenance(invocation, { kind: 'disarm', yes: true });

@@ -14,7 +14,7 @@ export const definition = defineCommand({
   shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window'],
   uses: ['etcd'],
   maintenanceFlags: true,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     return (await import('../../maintenance/scheduled-maintenance.ts')).runScheduledMaintenance(invocation);
   },

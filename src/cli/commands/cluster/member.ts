@@ -53,7 +53,7 @@ export const definition = defineCommand({
   options: MEMBER_FLAGS,
   uses: ['etcd'],
   maintenanceFlags: true,
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { arguments: args, options } = invocation;
     const [action = '', name] = args;

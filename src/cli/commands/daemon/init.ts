@@ -24,6 +24,6 @@ export const definition = defineCommand({
   shows: ['to', ...ETCD_FLAGS, 'recipients', 'identity-file', 'backup-files', 'schedule'],
   describes: { cluster: 'the name to give the cluster (default: main)' },
   loadsOwnConfig: true,
-  changes: true,
+  hasSideEffects: true,
   run: async (invocation) => (await import('../../init.ts')).init(invocation),
 });

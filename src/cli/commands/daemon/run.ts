@@ -22,7 +22,7 @@ export const definition = defineCommand({
   options: ONCE_FLAGS,
   shows: ['to', ...RETENTION_FLAGS, 'schedule', 'changes-keep', 'recipients', 'http-listen', 'log-level'],
   describes: NAMES_CLUSTER,
-  changes: true,
+  hasSideEffects: true,
   connects: () => true,
   async run(invocation) {
     const { loaded, options, context, json } = invocation;

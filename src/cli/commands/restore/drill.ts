@@ -26,7 +26,7 @@ export const definition = defineCommand({
   ],
   shows: ['identity-file', 'signing-trusted', 'drill-folder', 'drill-sample', 'drill-timeout'],
   uses: ['stores'],
-  changes: true,
+  hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {

@@ -29,6 +29,6 @@ export const definition = defineCommand({
   uses: ['stores'],
   // It finds the connection itself, for the member that it works on.
   connects: () => false,
-  changes: true,
+  hasSideEffects: true,
   run: async (invocation) => (await import('../../recover/recover.ts')).recover(invocation),
 });

@@ -45,7 +45,7 @@ export const definition = defineCommand({
   uses: ['stores'],
   // The certificates of this host's etcd must not go to the endpoints that --check names.
   connects: (_, { check }) => typeof check !== 'string',
-  changes: true,
+  hasSideEffects: true,
   async run(invocation) {
     const { options } = invocation;
     if (options.check !== undefined) return (await import('../../restore/check.ts')).check(invocation);
