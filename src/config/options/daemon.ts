@@ -41,7 +41,7 @@ export const DAEMON_OPTIONS = [
     path: 'http.listen',
     format: 'listen',
     default: '127.0.0.1:9378',
-    doc: 'Listen address for the status page, `/healthz`, `/readyz` and `/metrics`, or `off`. They expose no secrets. Use `0.0.0.0:9378` for Prometheus and Kubernetes.',
+    doc: 'Listen address for the status page, the health endpoints and `/metrics`, or `off`. They expose no secrets. Use `0.0.0.0:9378` for Prometheus and Kubernetes.',
     example: '0.0.0.0:9378',
     flag: 'http-listen',
   },

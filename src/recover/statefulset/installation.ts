@@ -47,7 +47,7 @@ async function findDependencies(directory: string): Promise<string[]> {
     if (path !== undefined) found.push(path);
     else if (!(name in optional))
       throw refused(
-        `this etcd-warden cannot be sent into the helper pods: the package ${name}, which ${directory} needs, is not installed`,
+        `this installation cannot be sent into the helper pods: the package ${name}, which ${directory} needs, is not installed`,
         'use the single executable or the npm package, or name an image with --image',
       );
   }
