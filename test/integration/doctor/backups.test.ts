@@ -134,13 +134,14 @@ describe('the doctor and an S3 bucket', () => {
     expect(verbs).not.toContain('PutObject');
   });
 
-  test('a scheduled run only reads the bucket settings, once per backup', async () => {
+  test('a scheduled run only reads the bucket settings and lists the store, once per backup', async () => {
+    const requests = ['Other', 'Other', 'List', 'List'];
     const stored = storedIn('plain');
     const first = await runCheck(stored, { by: 'schedule', newestBackup: 'a' });
     expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
-    expect(first.verbs).toEqual(['Other', 'Other']);
+    expect(first.verbs).toEqual(requests);
     expect((await runCheck(stored, { by: 'schedule', newestBackup: 'a', learned: first.learned })).verbs).toEqual([]);
-    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', learned: first.learned })).verbs).toEqual(['Other', 'Other']);
+    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', learned: first.learned })).verbs).toEqual(requests);
   });
 });
 
