@@ -53,19 +53,15 @@ function storedIn(bucket: (typeof BUCKETS)[number]): Product {
 
 async function runCheck(
   { config, context }: Product,
-  {
-    by = 'operator',
-    newestBackup,
-    learned = {},
-  }: { by?: CheckContext['by']; newestBackup?: string; learned?: DoctorState['learned'] } = {},
+  { by = 'operator', newestBackup, learned = {}, compared }: { by?: CheckContext['by']; newestBackup?: string } & Partial<DoctorState> = {},
 ) {
   const requests = proxy.requests.length;
   const { checks, memory } = await runDoctor(
     config.clusters['main']!,
-    { by, checks: ['backups'], memory: { figures: {}, learned }, newestBackup },
+    { by, checks: ['backups'], memory: { figures: {}, learned, compared }, newestBackup },
     context(),
   );
-  return { report: checks[0]!, learned: memory.learned, verbs: proxy.requests.slice(requests).map(({ verb }) => verb) };
+  return { report: checks[0]!, learned: memory.learned, memory, verbs: proxy.requests.slice(requests).map(({ verb }) => verb) };
 }
 
 describe('the doctor and an S3 bucket', () => {
@@ -140,8 +136,8 @@ describe('the doctor and an S3 bucket', () => {
     const first = await runCheck(stored, { by: 'schedule', newestBackup: 'a' });
     expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
     expect(first.verbs).toEqual(requests);
-    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'a', learned: first.learned })).verbs).toEqual([]);
-    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', learned: first.learned })).verbs).toEqual(requests);
+    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'a', ...first.memory })).verbs).toEqual([]);
+    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', ...first.memory })).verbs).toEqual(requests);
   });
 });
 
