@@ -99,7 +99,12 @@ describe('a running member', () => {
       ]),
       '(node) listens there',
     ],
-    ['root owns the data directory', [`chown root: ${DATA}`, `chown etcd: ${DATA}`], `chown -R etcd: ${DATA}`],
+    // It stays readable: etcd lists its files every 30 seconds, and exits if it cannot.
+    [
+      'root owns the data directory',
+      [`chmod 755 ${DATA}; chown root: ${DATA}`, `chown etcd: ${DATA}; chmod 700 ${DATA}`],
+      `chown -R etcd: ${DATA}`,
+    ],
     ['its user may not read the key', [`chown root: ${ETCD_PKI}/member.key`, `chown etcd: ${ETCD_PKI}/member.key`], 'may not read'],
     ['its peer certificate has expired', certificate('PEER_', 'expired'), '/etc/expired.crt expired at'],
     ['a key belongs to another certificate', setting('ETCD_PEER_KEY_FILE=/etc/valid.key'), 'does not match its private key'],
