@@ -14,7 +14,7 @@ import { awsEnvironment, besideOther, measureWarden, s3Flags } from './warden.ts
 const LIMITS = {
   toTool: { goal: 1.0, limit: 1.5 },
   /** Startup and the checks of the host weigh more in a small database. */
-  smallToTool: { goal: 1.0, limit: 3.0 },
+  smallToTool: { goal: 1.0, limit: 2.7 },
   rewritingToTool: 1.6,
   fromS3ToChain: { goal: 0.6, limit: 1.0 },
   rssMiB: { goal: 200, limit: 240 },
