@@ -186,7 +186,11 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'has a damaged WAL',
     code: 'wal-damaged',
     says: /WAL/,
-    make: restartAfter(`dd if=/dev/urandom of=$(ls ${DATA}/member/wal/*.wal | head -n 1) bs=1 seek=200 count=16 conv=notrunc`),
+    // Only a value is changed. etcd can take a damaged length for a torn write, and then truncates the log instead.
+    async make() {
+      for (const value of ['intact-value', 'later']) await victim.etcd.etcdctl(m1, 'put', '/marker', value);
+      await m1.sh(restartAfter(`LC_ALL=C sed -i s/intact-value/broken-value/ ${DATA}/member/wal/*.wal`));
+    },
     isGone: true,
   },
   {
