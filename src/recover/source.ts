@@ -1,9 +1,9 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
 import { join } from 'node:path';
-import { WardenError } from '../errors.ts';
+import { type ErrorCode, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../local-data/mounts.ts';
-import { checkDisk, isUnreadable } from '../restore/candidates/check-disk.ts';
+import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
@@ -102,9 +102,9 @@ function resolveNamedSource(given: Source, context: RecoverContext): Source {
 
 /** Tries the sources from the newest on. A disk is skipped if it is damaged, or turns out to be behind the stores. */
 async function openNewest(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
-  const ranked = await rank(situation, request, context);
+  const { ranked, damage } = await rank(situation, request, context);
   const skipped = ranked.sources.filter(isUnreadable).map((disk) => `${describeSource(disk)} cannot be used: ${disk.doubts.join('; ')}`);
-  let failure: WardenError | undefined;
+  let failure: ErrorCode = damage ?? 'nothing-found';
   for (const { candidate, source, label } of attemptsOf(ranked, situation, request.applier)) {
     refuseNewerElsewhere(candidate, situation);
     try {
@@ -120,8 +120,8 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
       if (!(error instanceof WardenError) || !provesDamage(error.code)) throw error;
       // Older backups are used only if the operator names one.
       if (candidate.kind !== 'disk') throw error;
-      skipped.push(`${label} cannot be used: ${error.message}${error.hint === undefined ? '' : ` (${error.hint})`}`);
-      failure = error;
+      skipped.push(`${label} cannot be used: ${reasonOf(error)}`);
+      failure = error.code;
     }
   }
   refuseNewerElsewhere(undefined, situation);
@@ -129,7 +129,7 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
     .filter((each) => !isUnreadable(each))
     .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
   const message = ['no usable data was found', ...skipped, ...doubts].join('; ');
-  throw new WardenError(failure?.code ?? 'nothing-found', message, { hint: noDataHint(situation.member, context) });
+  throw new WardenError(failure, message, { hint: noDataHint(situation.member, context) });
 }
 
 function areStoresAhead(revision: bigint, { sources }: RankedSources, { current }: Situation): boolean {
@@ -144,19 +144,32 @@ function noDataHint({ pod }: LocalMember, { inputs }: RecoverContext): string {
   return 'name the store of the backups with --from, or run this on a host that still has its data';
 }
 
-async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
+interface Ranking {
+  readonly ranked: RankedSources;
+  /** Set if this host's disk has already turned out to be damaged. */
+  readonly damage: ErrorCode | undefined;
+}
+
+async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<Ranking> {
   // The members are compared separately, and without access there is no quorum to find.
   const inputs = { ...context.inputs, access: undefined };
-  // A readable disk is checked when it is opened.
-  const check = async (disk: DataSource): Promise<DataSource> => (isUnreadable(disk) ? checkDisk(disk, applier, inputs, context) : disk);
-  const ranked = (await rankData(member, inputs, { isAssumed: false, elsewhere, checkDisk: check }, context))!;
+  let damage: ErrorCode | undefined;
+  const check = async (disk: DataSource): Promise<DataSource> => {
+    // A readable disk is checked when it is opened.
+    if (!isUnreadable(disk)) return disk;
+    const checked = await checkDisk(disk, applier, inputs, context);
+    damage ??= checked.damage;
+    return checked.source;
+  };
+  const ranked = await rankData(member, inputs, { isAssumed: false, elsewhere, checkDisk: check }, context);
+  if (ranked === undefined) throw new TypeError('a quorum was found without access to any member');
   const foreign = ranked.sources.find((source) => source.foreign === true && source.disk !== undefined);
   if (foreign !== undefined)
     throw refused(
       `it is unclear which data is right for ${member.dataDir}: ${foreign.doubts.at(-1)}`,
       `name the source: ${sourceChoices({ dataDir: member.pod?.claim ?? member.dataDir, newestBackup: newestBackupIn(context) })}`,
     );
-  return ranked;
+  return { ranked, damage };
 }
 
 interface Attempt {
@@ -176,8 +189,8 @@ function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation
       return [{ candidate, label, source: { reference: name, revision: kind === 'changes' ? BigInt(revision ?? 0) : undefined } }];
     // Without a log there is no cluster ID, so the database must at least list this member.
     const isOwn = own?.log === undefined && own?.summary.members.some((each) => each.name === member.name) === true;
-    if (unfit === true && isOwn)
-      return [{ candidate, label: 'the database of this host', source: { file: own.database!, revision: undefined } }];
+    if (unfit === true && isOwn && own.database !== undefined)
+      return [{ candidate, label: 'the database of this host', source: { file: own.database, revision: undefined } }];
     const whole = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
     return unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }];
   });

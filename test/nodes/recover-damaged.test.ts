@@ -39,8 +39,13 @@ test('the complete raft log brings back every write', async () => {
 test('without the start of the log, only --salvage goes on, and it says what is lost', async () => {
   for (let number = 30; number < 42; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
   await victim.etcd.etcdctl(host, 'compact', '20', '--physical');
-  await damage('value-14-');
-  expect(await recover(host, [], { code: 13 })).toContain('--salvage');
+  // The page of the newest revision is read by the first look at the disk, and the others only by the full read.
+  await host.sh(`systemctl stop etcd; cp ${DATABASE} /root/intact.db`);
+  for (const text of ['value-41-', 'value-14-']) {
+    await host.sh(`cat /root/intact.db >${DATABASE}`);
+    await damage(text);
+    expect(await recover(host, [], { code: 13 })).toContain('--salvage');
+  }
   const output = await recover(host, ['--salvage'], { ...WITHOUT_BACKUP, transcript: 'systemd-salvaged' });
   expect(output).toMatch(/about \d+ keys? of unknown name may be missing/);
   expect(output).toContain('Revisions are bumped');

@@ -102,7 +102,7 @@ export const TASKS = {
       member.hasData && !(await hasNeverJoined(member, signal))
         ? await inspectDisk({ dataDir: member.dataDir, walDir: member.walDir }, signal)
         : undefined;
-    const disk = found !== undefined && isUnreadable(found) ? await checkDisk(found, request.applier, inputs, context) : found;
+    const disk = found !== undefined && isUnreadable(found) ? (await checkDisk(found, request.applier, inputs, context)).source : found;
     const isEmpty = disk === undefined;
     const movedBefore = await listMovedData(member);
     // An undo can leave the emptied directory of a separate WAL behind.

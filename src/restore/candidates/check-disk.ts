@@ -1,6 +1,6 @@
 /** Reads all of a disk on this host, and reconstructs its data if the database is damaged. The disk is only read. */
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { type ErrorCode, WardenError } from '../../errors.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import type { LogApplier } from '../../member-data/data-dir-source.ts';
 import { reconstructionText } from '../../member-data/reconstruction.ts';
@@ -14,21 +14,34 @@ export function isUnreadable({ disk, unfit, clusterId }: DataSource): boolean {
   return disk !== undefined && unfit === true && clusterId === undefined;
 }
 
-/** @returns the facts of the reconstructed data, or the source with the reason why it is unfit */
-export async function checkDisk(source: DataSource, applier: LogApplier, inputs: BackupInputs, context: JobContext): Promise<DataSource> {
+interface CheckedDisk {
+  /** The facts of the reconstructed data, or the source with the reason why it is unfit. */
+  readonly source: DataSource;
+  /** Set if it is unfit because its data is damaged. */
+  readonly damage?: ErrorCode | undefined;
+}
+
+export async function checkDisk(source: DataSource, applier: LogApplier, inputs: BackupInputs, context: JobContext): Promise<CheckedDisk> {
   const { kind, place, disk } = source;
-  if (disk === undefined || (source.unfit === true && !isUnreadable(source))) return source;
+  if (disk === undefined || (source.unfit === true && !isUnreadable(source))) return { source };
   try {
     const opened = await openMember({ ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true }, inputs, context);
     await opened.close();
     const { reconstruction, directory } = opened;
-    if (reconstruction === undefined) return source;
+    if (reconstruction === undefined) return { source };
     const facts = factsOf(directory);
     const doubt = `its database is damaged, and its data is ${reconstructionText(reconstruction)}`;
-    return { kind, place, disk, ...facts, doubts: [doubt, ...facts.doubts], reconstructed: true };
+    return { source: { kind, place, disk, ...facts, doubts: [doubt, ...facts.doubts], reconstructed: true } };
   } catch (error) {
-    if (!(error instanceof WardenError) || !(provesDamage(error.code) || ['refused', 'disk-failed'].includes(error.code))) throw error;
-    if (!provesDamage(error.code) && source.unfit === true) return source;
-    return { ...source, doubts: [`${error.message}${error.hint === undefined ? '' : ` (${error.hint})`}`], unfit: true };
+    if (!(error instanceof WardenError)) throw error;
+    const unfit = { ...source, doubts: [reasonOf(error)], unfit: true } as const;
+    if (provesDamage(error.code)) return { source: unfit, damage: error.code };
+    if (error.code !== 'refused' && error.code !== 'disk-failed') throw error;
+    return { source: source.unfit === true ? source : unfit };
   }
+}
+
+/** Keeps the hint, because the error is not thrown. */
+export function reasonOf({ message, hint }: WardenError): string {
+  return hint === undefined ? message : `${message} (${hint})`;
 }

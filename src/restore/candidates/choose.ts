@@ -37,7 +37,7 @@ export async function chooseData(
   const isForPods = options.purpose.kind === 'pod-plan';
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
   // A plan must not stop a cluster for a disk that turns out to be damaged.
-  const check = isForPods ? undefined : (disk: DataSource) => checkDisk(disk, search.applier, inputs, context);
+  const check = isForPods ? undefined : async (disk: DataSource) => (await checkDisk(disk, search.applier, inputs, context)).source;
   const found = asksForNewest(options) ? await rankData(where, inputs, { ...search, checkDisk: check }, context) : undefined;
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
   const best = ranked?.best;
