@@ -59,7 +59,7 @@ export interface PlanRequest {
 }
 
 /** What was read for the facts, and is needed again for the screen or the steps. */
-export interface Findings {
+export interface Readings {
   readonly recorded: Recorded;
   situation?: Situation;
   proposal?: Proposal;
@@ -80,10 +80,10 @@ export function gathered<Known, Name extends keyof Known & string>(known: Known,
 export async function planRun(
   request: PlanRequest,
   context: RecoverContext,
-): Promise<{ readonly plan: Plan; readonly findings: Findings }> {
+): Promise<{ readonly plan: Plan; readonly readings: Readings }> {
   const { command, journal } = request;
-  const findings: Findings = { recorded: await readRecorded(journal, context) };
-  const gatherers = gatherersOf(request, findings, context);
+  const readings: Readings = { recorded: await readRecorded(journal, context) };
+  const gatherers = gatherersOf(request, readings, context);
   let facts: Facts = { command, journal, host: await readHostFacts(request, context) };
   let isRepair = false;
   try {
@@ -91,11 +91,11 @@ export async function planRun(
       const decision = decide(facts);
       if (decision.action === 'refuse') throw decision;
       isRepair = decision.action === 'repair';
-      if (decision.action !== 'gather') return { plan: decision, findings };
+      if (decision.action !== 'gather') return { plan: decision, readings };
       facts = { ...facts, [decision.fact]: await gatherers[decision.fact](facts) };
     }
   } finally {
-    if (!isRepair) await findings.replacement?.task.close();
+    if (!isRepair) await readings.replacement?.task.close();
   }
 }
 
@@ -131,25 +131,25 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, con
 
 type Gatherers = { readonly [Name in keyof GatheredFacts]: (facts: Facts) => Promise<GatheredFacts[Name]> };
 
-function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverContext): Gatherers {
-  const { recorded } = findings;
+function gatherersOf(request: PlanRequest, readings: Readings, context: RecoverContext): Gatherers {
+  const { recorded } = readings;
   let targetDeadlineMs: number | undefined;
   return {
     async situation() {
       const found = await readSituation(request.member, recorded, context);
-      findings.probe = found.probe;
-      findings.situation = (await request.fromCluster?.refine(found)) ?? found;
-      return findings.situation;
+      readings.probe = found.probe;
+      readings.situation = (await request.fromCluster?.refine(found)) ?? found;
+      return readings.situation;
     },
-    superseded: () => observeSuperseded(gathered(request, 'journal'), findings, context),
+    superseded: () => observeSuperseded(gathered(request, 'journal'), readings, context),
     successor: () => observeSuccessor(gathered(request, 'journal'), recorded, context),
-    history: () => compareHistories(gathered(findings, 'situation'), context),
-    writes: (facts) => watchWrites(facts, knownRevisionOf(request, findings), context),
-    diagnosis: () => diagnose(request, findings, context),
-    health: () => checkMemberHealth(request, findings, context),
+    history: () => compareHistories(gathered(readings, 'situation'), context),
+    writes: (facts) => watchWrites(facts, knownRevisionOf(request, readings), context),
+    diagnosis: () => diagnose(request, readings, context),
+    health: () => checkMemberHealth(request, readings, context),
     async source() {
-      findings.proposal = await proposeRebuild(gathered(findings, 'situation'), gathered(request, 'rebuild'), context);
-      return findings.proposal.origin;
+      readings.proposal = await proposeRebuild(gathered(readings, 'situation'), gathered(request, 'rebuild'), context);
+      return readings.proposal.origin;
     },
     async target({ target, situation }) {
       if (target !== undefined) await wait(POLL_MS, context.signal);
@@ -163,7 +163,7 @@ function gatherersOf(request: PlanRequest, findings: Findings, context: RecoverC
 
 async function diagnose(
   { fromCluster, instance }: PlanRequest,
-  { situation }: Findings,
+  { situation }: Readings,
   context: RecoverContext,
 ): Promise<GatheredFacts['diagnosis']> {
   if (fromCluster !== undefined) return fromCluster.diagnosis;
@@ -177,10 +177,10 @@ async function diagnose(
 /** Opens a replacement of the member, whose preview has the diagnosis. A repair then runs it. */
 async function checkMemberHealth(
   { member, degraded }: PlanRequest,
-  findings: Findings,
+  readings: Readings,
   context: RecoverContext,
 ): Promise<GatheredFacts['health']> {
-  const situation = gathered(findings, 'situation');
+  const situation = gathered(readings, 'situation');
   const { view, access } = gathered(situation, 'quorum');
   const own = view.members.find((each) => situation.probe.isSelf(each));
   const journal = await newJournal(member, [], context.now());
@@ -192,8 +192,8 @@ async function checkMemberHealth(
     // Replace a member without data even if it is healthy: etcd keeps running on deleted files.
     healthy: !member.hasData,
   };
-  findings.replacement = await openLocalReplace({ ...journal, mode: 'repair' }, options, context);
-  return healthOf(findings.replacement.task.preview, own !== undefined);
+  readings.replacement = await openLocalReplace({ ...journal, mode: 'repair' }, options, context);
+  return healthOf(readings.replacement.task.preview, own !== undefined);
 }
 
 /** Returns the member as it was before any unfinished run, and the client URL that `--join` means. */
@@ -208,15 +208,15 @@ function resolveJoin(request: PlanRequest, situation: Facts['situation']): { rea
   return { joiner, endpoint: endpointOf(command.joinHost, joiner, oldMembers) };
 }
 
-async function observeSuperseded(journal: SavedJournal, findings: Findings, given: RecoverContext): Promise<Observation> {
+async function observeSuperseded(journal: SavedJournal, readings: Readings, given: RecoverContext): Promise<Observation> {
   if (journal.mode !== 'rebuild') throw new TypeError('only a rebuild supersedes clusters');
   const context = withControlPlane(given, journal);
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(journal.member, context);
   const clusters = await probe.describeAgain(journal.rebuild.clusters);
-  findings.probe = probe;
+  readings.probe = probe;
   const { reads } = await probe.readThrough(ownClusterOf({ clusters }));
-  return probe.observe(clusters, reads, { ...findings.recorded, successions: [...journal.earlier, ...findings.recorded.successions] });
+  return probe.observe(clusters, reads, { ...readings.recorded, successions: [...journal.earlier, ...readings.recorded.successions] });
 }
 
 async function compareHistories(situation: Situation, { cluster, signal }: RecoverContext): Promise<GatheredFacts['history']> {
@@ -232,7 +232,7 @@ async function compareHistories(situation: Situation, { cluster, signal }: Recov
 }
 
 /** Returns the revision that the cluster of this host is known to have reached. */
-function knownRevisionOf({ journal }: PlanRequest, { situation }: Findings): bigint {
+function knownRevisionOf({ journal }: PlanRequest, { situation }: Readings): bigint {
   if (situation !== undefined) return situation.revision;
   return journal?.mode === 'rebuild' ? BigInt(journal.rebuild.revision ?? 0) : 0n;
 }

@@ -26,7 +26,7 @@ export async function join(call: Call, decision: JoinDecision, host: string): Pr
 }
 
 function joinScreen(
-  { findings: { situation } }: Call,
+  { readings: { situation } }: Call,
   { endpoint, start, succession, endsQuorum }: JoinDecision,
   { member, edits, warnings, steps, loss }: PreparedJoin,
 ): Screen {

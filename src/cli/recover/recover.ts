@@ -72,7 +72,7 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
  * Decides what this host needs, and runs it. A repair replaces this member in a cluster that has a quorum. A rebuild
  * starts a new cluster from this host, which the other hosts then join.
  */
-async function planAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
+async function planAndRun(given: Omit<Call, 'readings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
   const joinHost = options.join?.trim() ?? '';
@@ -82,8 +82,8 @@ async function planAndRun(given: Omit<Call, 'findings'>, host: Pick<PlanRequest,
   const command = { mode, named: namedSourceOf(invocation), joinHost, lost: options.lost ?? [], survivors } as const;
   const request: PlanRequest = { ...host, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
 
-  const { plan, findings } = await planRun(request, context);
-  const call: Call = { ...given, findings };
+  const { plan, readings } = await planRun(request, context);
+  const call: Call = { ...given, readings };
   if (plan.action === 'undo') return undo(call, plan, command);
   if (plan.action === 'join') return join(call, plan, joinHost);
   if (plan.action === 'repair') return repair(call, plan);

@@ -34,7 +34,7 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
 }
 
 export async function nothingBroken(call: Call): Promise<CommandResult> {
-  const situation = gathered(call.findings, 'situation');
+  const situation = gathered(call.readings, 'situation');
   const quorum = gathered(situation, 'quorum');
   const { members, clusterId, alarms } = quorum.view;
   const others = members.filter((each) => !situation.probe.isSelf(each));

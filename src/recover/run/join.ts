@@ -27,7 +27,7 @@ export interface PreparedJoin extends PreparedRun, JoinCheck {
 /** @param joinHost the value of `--join` */
 export async function prepareJoin(host: HostRun, { endpoint, start, succession }: JoinDecision, joinHost: string): Promise<PreparedJoin> {
   const { context, journal: last } = host;
-  const { situation, recorded } = host.findings;
+  const { situation, recorded } = host.readings;
   const unfinished = start === 'new' ? undefined : last;
   const member = unfinished?.member ?? host.member;
   const newRun = async (): Promise<JoinJournal> => {

@@ -7,7 +7,7 @@ import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import type { LocalMember } from '../host/types.ts';
 import { retireJournal, type SavedJournal, saveJournal } from '../journal.ts';
-import type { Findings } from '../plan.ts';
+import type { Readings } from '../plan.ts';
 import { withHostState } from '../steps.ts';
 import { type RecoveryStep, runSteps } from './runner.ts';
 
@@ -18,7 +18,7 @@ export interface HostRun {
   readonly member: LocalMember;
   /** Of the last recovery or join on this host. */
   readonly journal: SavedJournal | undefined;
-  readonly findings: Findings;
+  readonly readings: Readings;
   /** Receives the progress of the steps. */
   readonly stepProgress: RecoverContext['progress'];
 }

@@ -62,9 +62,9 @@ export async function prepareRebuild(
   request: RebuildRequest,
   command: Command,
 ): Promise<PreparedRebuild> {
-  const { context, findings } = host;
-  const situation = gathered(findings, 'situation');
-  const proposal = gathered(findings, 'proposal');
+  const { context, readings } = host;
+  const situation = gathered(readings, 'situation');
+  const proposal = gathered(readings, 'proposal');
   const { planned } = proposal;
   const { clusters, running, undeclared } = decision;
   const member = planned?.member ?? host.member;
@@ -132,7 +132,7 @@ async function checkResume({ member, rebuild, done, mayHaveServed }: RebuildJour
   return [];
 }
 
-async function readResumeLoss({ context, findings }: HostRun, journal: RebuildJournal): Promise<LossAccount> {
+async function readResumeLoss({ context, readings }: HostRun, journal: RebuildJournal): Promise<LossAccount> {
   const { member, rebuild, successor, restoreRecord } = journal;
   const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? rebuild.revision;
   const scope = {
@@ -140,7 +140,7 @@ async function readResumeLoss({ context, findings }: HostRun, journal: RebuildJo
     rebuild: { ...rebuild, revision },
     oldData: member.hasData ? ((await locateOldData(journal)) ?? member) : undefined,
     clusters: rebuild.clusters,
-    probe: gathered(findings, 'probe'),
+    probe: gathered(readings, 'probe'),
     raftLogLoss: journal.raftLogLoss ?? (rebuild.dropsLog ? [DROPPED_LOG] : []),
     successor,
     foreign: await readForeignData(journal, context),

@@ -14,10 +14,10 @@ export async function prepareRepair({
   context,
   member,
   journal,
-  findings,
+  readings,
 }: HostRun): Promise<Replacement & { readonly warnings: readonly string[] }> {
-  const { request, task } = gathered(findings, 'replacement');
-  const { quorum, sightings } = gathered(findings, 'situation');
+  const { request, task } = gathered(readings, 'replacement');
+  const { quorum, sightings } = gathered(readings, 'situation');
   const sizes = (quorum?.view.members ?? []).map(({ status }) => status?.dbSize ?? 0);
   const warnings = await checkHost(member, { joins: true, databaseBytes: Math.max(0, ...sizes), sightings }, context).catch(
     async (error: unknown) => {

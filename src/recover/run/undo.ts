@@ -25,12 +25,12 @@ export interface PreparedUndo extends PreparedRun {
 }
 
 export async function prepareUndo(host: HostRun, decision: UndoDecision, journal: SavedJournal, { lost }: Command): Promise<PreparedUndo> {
-  const { context, findings } = host;
+  const { context, readings } = host;
   const { cluster, again } = decision;
   journal.done = journal.done.filter((step) => !again.includes(step));
   const written = journal.mode === 'rebuild' && cluster !== undefined ? await readWritten(journal, context) : undefined;
   const loss = await readUndoLoss(host, journal, { cluster, written });
-  const steps = undoSteps(journal, { lost, cluster, recorded: findings.recorded });
+  const steps = undoSteps(journal, { lost, cluster, recorded: readings.recorded });
   return {
     written,
     loss,

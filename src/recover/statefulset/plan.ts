@@ -15,7 +15,7 @@ import type { Session } from './session.ts';
 import type { PodVerdict, VerdictInput } from './verdict.ts';
 
 /** What was read for the facts, and is needed again for the screen or the steps. */
-export interface Findings {
+export interface Readings {
   pods: readonly ExaminedPod[];
   readonly verdicts: Map<string, PodVerdict>;
   /** Set if an undo ends a cluster that clients may have used. */
@@ -23,35 +23,35 @@ export interface Findings {
 }
 
 /** @throws WardenError the refusal of the decision, or why the source is unfit */
-export async function planSetRun(session: Session): Promise<{ readonly plan: SetPlan; readonly findings: Findings }> {
+export async function planSetRun(session: Session): Promise<{ readonly plan: SetPlan; readonly readings: Readings }> {
   const { command, shape, journal } = session;
-  const findings: Findings = { pods: [], verdicts: new Map() };
-  let facts: SetFacts = { command, set: shape, journal, verdicts: findings.verdicts };
+  const readings: Readings = { pods: [], verdicts: new Map() };
+  let facts: SetFacts = { command, set: shape, journal, verdicts: readings.verdicts };
   for (;;) {
     const decision = decide(facts);
     if (decision.action === 'refuse') throw decision;
-    if (decision.action !== 'gather') return { plan: decision, findings };
-    facts = { ...facts, ...(await gather(decision, session, findings)) };
+    if (decision.action !== 'gather') return { plan: decision, readings };
+    facts = { ...facts, ...(await gather(decision, session, readings)) };
   }
 }
 
-async function gather(wanted: SetGather, session: Session, findings: Findings): Promise<Partial<SetFacts>> {
+async function gather(wanted: SetGather, session: Session, readings: Readings): Promise<Partial<SetFacts>> {
   const { helpers } = session;
   if (wanted.fact === 'verdict') {
-    const pod = podNamed(wanted.member, findings.pods);
-    const input = await readVerdictInput(session, pod, findings.pods, wanted.skipped);
-    findings.verdicts.set(pod.name, await helpers.run(await openHelper(session, pod), 'decide', input));
-    return { verdicts: findings.verdicts };
+    const pod = podNamed(wanted.member, readings.pods);
+    const input = await readVerdictInput(session, pod, readings.pods, wanted.skipped);
+    readings.verdicts.set(pod.name, await helpers.run(await openHelper(session, pod), 'decide', input));
+    return { verdicts: readings.verdicts };
   }
   if (wanted.fact === 'written') {
-    const helper = await openHelper(session, podNamed(wanted.member, findings.pods));
-    findings.written = await helpers.run(helper, 'readWritten', journalOf(session));
-    const { keys } = findings.written;
+    const helper = await openHelper(session, podNamed(wanted.member, readings.pods));
+    readings.written = await helpers.run(helper, 'readWritten', journalOf(session));
+    const { keys } = readings.written;
     return { written: keys === undefined ? { kind: 'unknown' } : { kind: 'counted', omissions: writtenOmissionsOf(keys) } };
   }
   if (wanted.fact === 'surroundings') return { surroundings: await helpers.run(await helpers.spare(), 'observe', journalOf(session)) };
-  [findings.pods] = await Promise.all([examinePods(session), refuseOwnApiServer(session)]);
-  return { pods: findings.pods };
+  [readings.pods] = await Promise.all([examinePods(session), refuseOwnApiServer(session)]);
+  return { pods: readings.pods };
 }
 
 /** For the plans that only a journal leads to. */
@@ -63,7 +63,7 @@ export function journalOf({ journal }: Session): NonNullable<Session['journal']>
 /** Returns the verdict on which a plan rests. */
 export function verdictOf<Action extends PodVerdict['action']>(
   { action, member }: { readonly action: Action; readonly member: string },
-  { verdicts }: Findings,
+  { verdicts }: Readings,
 ): Extract<PodVerdict, { action: Action }> {
   const verdict = verdicts.get(member);
   if (verdict?.action !== action) throw new TypeError(`${member} has no verdict ${action}`);

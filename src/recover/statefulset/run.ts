@@ -13,7 +13,7 @@ import { runSteps, stepsOf } from '../run/runner.ts';
 import { checkPausing } from './gitops.ts';
 import { JOURNAL_SCHEMA, type PodJournal } from './journal.ts';
 import { checkNewPvcs } from './permissions.ts';
-import { type Findings, journalOf, openHelper, podNamed, verdictOf } from './plan.ts';
+import { type Readings, journalOf, openHelper, podNamed, verdictOf } from './plan.ts';
 import type { Session } from './session.ts';
 import { type PodRun, type PodStep, rebuildWorkOf, undoWorkOf } from './steps.ts';
 
@@ -37,18 +37,18 @@ export interface Confirmation {
   readonly lost: readonly string[];
 }
 
-export async function prepareRebuild(session: Session, plan: SetRebuild | SetResume, findings: Findings): Promise<PreparedRun> {
-  const { pods } = findings;
+export async function prepareRebuild(session: Session, plan: SetRebuild | SetResume, readings: Readings): Promise<PreparedRun> {
+  const { pods } = readings;
   const run = { ...session, pods, loss: plan.loss };
-  if (plan.action === 'rebuild') await checkSpace(session, plan, findings);
-  const journal = plan.action === 'rebuild' ? newJournal(session, plan, findings) : reopened(journalOf(session), plan);
+  if (plan.action === 'rebuild') await checkSpace(session, plan, readings);
+  const journal = plan.action === 'rebuild' ? newJournal(session, plan, readings) : reopened(journalOf(session), plan);
   const steps: PodStep[] = stepsOf(rebuildOrder(session.shape, pods, journal), rebuildWorkOf(run, journal), journal.done);
   const touched = plan.touched.map(({ name }) => podNamed(name, pods));
   const warnings = [...(await checkStop(session, plan)), ...(await checkNewPvcs(session, touched))];
   return { plan, run, journal, steps, warnings };
 }
 
-export async function prepareUndo(session: Session, plan: SetUndo | SetRelease, { pods }: Findings): Promise<PreparedRun> {
+export async function prepareUndo(session: Session, plan: SetUndo | SetRelease, { pods }: Readings): Promise<PreparedRun> {
   const run = { ...session, pods, loss: plan.loss };
   const last = journalOf(session);
   const journal = plan.action === 'undo' ? reopened(last, plan) : last;
@@ -75,9 +75,9 @@ export async function perform({ plan, run, journal, steps }: PreparedRun, { loss
 }
 
 /** The builder has checked its own volume. */
-async function checkSpace(session: Session, plan: SetRebuild, findings: Findings): Promise<void> {
-  const { databaseBytes } = verdictOf(plan, findings);
-  const mounted = findings.pods.filter((pod) => pod.name !== plan.member && !needsNewPvc(pod));
+async function checkSpace(session: Session, plan: SetRebuild, readings: Readings): Promise<void> {
+  const { databaseBytes } = verdictOf(plan, readings);
+  const mounted = readings.pods.filter((pod) => pod.name !== plan.member && !needsNewPvc(pod));
   await Promise.all(mounted.map(async (pod) => session.helpers.run(await openHelper(session, pod), 'checkSpace', databaseBytes)));
 }
 
@@ -89,12 +89,12 @@ async function checkStop({ kubectl, set, gitOps, signal }: Session, { touched }:
   return [...gitOps.warnings, ...(removesMembers ? [PRE_STOP_WARNING] : [])];
 }
 
-function newJournal(session: Session, plan: SetRebuild, findings: Findings): PodJournal {
+function newJournal(session: Session, plan: SetRebuild, readings: Readings): PodJournal {
   const { set, initialCluster, command, now } = session;
-  const { cluster, hasStores, rebuild, earlier } = verdictOf(plan, findings);
+  const { cluster, hasStores, rebuild, earlier } = verdictOf(plan, readings);
   // This run puts back the settings that an unfinished one has changed.
   const unfinished = isUnfinished(session.journal) ? session.journal : undefined;
-  const usable = findings.pods.filter(usableDiskOf).map(({ name }) => name);
+  const usable = readings.pods.filter(usableDiskOf).map(({ name }) => name);
   return {
     schema: JOURNAL_SCHEMA,
     mode: 'rebuild',

@@ -155,7 +155,7 @@ async function planAs(member: LocalMember, input: VerdictInput, context: TaskCon
   const { named, lost, others, diagnosis } = input;
   const ofSameCluster = others.filter(({ disk }) => disk.clusterId === context.member.identity?.clusterId && hasWrites(disk));
   const elsewhere = ofSameCluster.map(({ name, disk }) => ({ ...disk, disk: undefined, host: name }));
-  const { plan, findings } = await planRun(
+  const { plan, readings } = await planRun(
     {
       command: { mode: 'recover', named, joinHost: '', lost, survivors: [] },
       member,
@@ -169,13 +169,13 @@ async function planAs(member: LocalMember, input: VerdictInput, context: TaskCon
     },
     context,
   );
-  const { situation, proposal, replacement } = findings;
+  const { situation, proposal, replacement } = readings;
   if (situation !== undefined) {
     if (plan.action === 'none') return { action: 'none', situation };
     if (plan.action === 'rebuild' && proposal !== undefined) return { action: 'rebuild', situation, decision: plan, proposal };
     if (plan.action === 'repair' && replacement !== undefined) return { action: 'repair', situation, task: replacement.task };
   }
-  throw new TypeError(`the decision ${plan.action} lacks its findings`);
+  throw new TypeError(`the decision ${plan.action} lacks its readings`);
 }
 
 /** An address that does not respond says little about a pod: it has none while it is down, and a network policy may hide it. */

@@ -17,11 +17,11 @@ import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, 
 const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/kubernetes.md explains how to set backups up';
 
 export async function rebuild(call: SetCall, plan: SetRebuild): Promise<CommandResult> {
-  const { session, findings } = call;
+  const { session, readings } = call;
   const { set, kubectl } = session;
-  const { pods } = findings;
-  const prepared = await prepareRebuild(session, plan, findings);
-  const { cluster, quorum, texts, warnings } = verdictOf(plan, findings);
+  const { pods } = readings;
+  const prepared = await prepareRebuild(session, plan, readings);
+  const { cluster, quorum, texts, warnings } = verdictOf(plan, readings);
   const [own, ...further] = plan.clusters;
   const superseded = further.map(({ clusterId }) => `cluster ${clusterId} is superseded too`);
   const [source = '', ...reasons] = texts.facts['data'] ?? [];
@@ -46,9 +46,9 @@ export async function rebuild(call: SetCall, plan: SetRebuild): Promise<CommandR
 }
 
 export async function resume(call: SetCall, plan: SetResume): Promise<CommandResult> {
-  const { session, findings } = call;
-  const { pods } = findings;
-  const prepared = await prepareRebuild(session, plan, findings);
+  const { session, readings } = call;
+  const { pods } = readings;
+  const prepared = await prepareRebuild(session, plan, readings);
   const { journal } = prepared;
   const { rebuild: confirmed, restoreRecord } = journal;
   const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? confirmed.revision;
@@ -77,7 +77,7 @@ function withPvc(text: string, { rebuild: { source }, builder }: PodJournal, pod
   return source.kind === 'disk' ? `${pod?.claim ?? builder}: ${text}` : text;
 }
 
-function exportWarningsOf({ invocation, findings: { pods } }: SetCall, { journal, plan }: PreparedRun): string[] {
+function exportWarningsOf({ invocation, readings: { pods } }: SetCall, { journal, plan }: PreparedRun): string[] {
   const { builder, olderVersions = [] } = journal;
   return [
     ...saveWarningsOf(invocation, abandonedDataOf(journal, pods, plan.loss)),
@@ -87,7 +87,7 @@ function exportWarningsOf({ invocation, findings: { pods } }: SetCall, { journal
 
 async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Screen, what: string): Promise<CommandResult> {
   const { session } = call;
-  const { pods } = call.findings;
+  const { pods } = call.readings;
   const { journal, plan } = prepared;
   const subject = subjectOf(call, journal.cluster, journal.builder);
   const answer = await confirmPlan(call, plan, { what, subject, screen });

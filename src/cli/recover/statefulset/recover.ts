@@ -19,8 +19,8 @@ export async function recoverStatefulSet(invocation: RecoverInvocation): Promise
   try {
     return await withSession(sessionRequestOf(invocation), context, async (session) => {
       if (toExport !== undefined) return exportSetAside(session, toExport);
-      const { plan, findings } = await planSetRun(session);
-      return show({ invocation, session, findings }, plan);
+      const { plan, readings } = await planSetRun(session);
+      return show({ invocation, session, readings }, plan);
     });
   } catch (error) {
     // A step that is interrupted has an error of its own.
@@ -40,7 +40,7 @@ function show(call: SetCall, plan: SetPlan): Promise<CommandResult> | CommandRes
 }
 
 function nothingBroken(call: SetCall, member: string): CommandResult {
-  const { cluster, clusterId, warnings, broken } = verdictOf({ action: 'none', member }, call.findings);
+  const { cluster, clusterId, warnings, broken } = verdictOf({ action: 'none', member }, call.readings);
   const scope = call.invocation.options.member === undefined ? '' : ` in ${member}`;
   return healthyResult(subjectOf(call, cluster, member), `nothing is broken${scope}: cluster ${clusterId} has a quorum`, [
     ...warnings,

@@ -11,11 +11,11 @@ import { saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, subjectOf } from './screen.ts';
 
 export async function repair(call: SetCall, plan: SetRepair): Promise<CommandResult> {
-  const { invocation, session, findings } = call;
-  const { pods } = findings;
+  const { invocation, session, readings } = call;
+  const { pods } = readings;
   const pod = podNamed(plan.member, pods);
   const { name, claim } = pod;
-  const { cluster, clusterId, symptoms, warnings, steps, underWay } = verdictOf(plan, findings);
+  const { cluster, clusterId, symptoms, warnings, steps, underWay } = verdictOf(plan, readings);
   const subject = subjectOf(call, cluster, name);
   const screen: Screen = {
     action: 'repair',

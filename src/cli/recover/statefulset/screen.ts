@@ -1,7 +1,7 @@
 /** The parts that the screens of a StatefulSet share, and their confirmation. */
 import { declarationsOf } from '../../../recover/decide/pods/declarations.ts';
 import type { SetChange } from '../../../recover/decide/pods/types.ts';
-import type { Findings } from '../../../recover/statefulset/plan.ts';
+import type { Readings } from '../../../recover/statefulset/plan.ts';
 import { type ExaminedPod, statusOf } from '../../../recover/statefulset/pod-state.ts';
 import type { Confirmation } from '../../../recover/statefulset/run.ts';
 import type { Session } from '../../../recover/statefulset/session.ts';
@@ -15,7 +15,7 @@ const OBJECTIONS = { 'other-history': ', but not the history of the backups', su
 export interface SetCall {
   readonly invocation: RecoverInvocation;
   readonly session: Session;
-  readonly findings: Findings;
+  readonly readings: Readings;
 }
 
 export function subjectOf({ invocation, session }: SetCall, cluster: string, name: string): Subject {
@@ -73,11 +73,11 @@ interface PodQuestion {
 type Answer = { readonly kind: 'dry-run'; readonly result: CommandResult } | ({ readonly kind: 'confirmed' } & Confirmation);
 
 export async function confirmPlan(
-  { session, findings }: SetCall,
+  { session, readings }: SetCall,
   plan: SetChange,
   { what, subject, screen }: PodQuestion,
 ): Promise<Answer> {
-  const answer = await confirmScreen(subject, screen, { what, ...declarationsOf(plan, findings.pods, session.journal) });
+  const answer = await confirmScreen(subject, screen, { what, ...declarationsOf(plan, readings.pods, session.journal) });
   if (answer.kind === 'dry-run') return answer;
   return { kind: 'confirmed', loss: screen.loss, lost: answer.lost.map(({ name }) => name) };
 }

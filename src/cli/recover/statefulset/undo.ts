@@ -10,10 +10,10 @@ import { saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, type SetCall, subjectOf } from './screen.ts';
 
 export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<CommandResult> {
-  const { session, findings } = call;
-  const { pods, written } = findings;
+  const { session, readings } = call;
+  const { pods, written } = readings;
   const { name } = session.set;
-  const prepared = await prepareUndo(session, plan, findings);
+  const prepared = await prepareUndo(session, plan, readings);
   const { journal } = prepared;
   const subject = subjectOf(call, journal.cluster, journal.builder);
   const screen: Screen = {
