@@ -1,4 +1,5 @@
 /** Gathers the facts about clusters that respond beside the selected one, and that no recovery explains. */
+import { withoutLogin } from '../etcd/client/access.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { labelOf, statusesOf } from '../etcd/cluster/cluster-view.ts';
 import { hex } from '../etcd/ids.ts';
@@ -45,7 +46,7 @@ async function fetchMembers(
   responders: readonly Responder[],
   signal: AbortSignal,
 ): Promise<readonly ListedMember[]> {
-  const anonymous = { ...access, user: undefined, password: undefined };
+  const anonymous = withoutLogin(access);
   for (const through of access.user === undefined ? [access] : [anonymous, access]) {
     const fetchFirst = (limited: AbortSignal) =>
       Promise.any(responders.map(({ endpoint }) => withMember(through, endpoint, (client) => client.memberList({ signal: limited }))));

@@ -1,5 +1,6 @@
 /** Asks the addresses of former peers which cluster runs there. They were advertised, so the rule for advertised addresses applies. */
 import { WardenError } from '../errors.ts';
+import { withoutLogin } from '../etcd/client/access.ts';
 import { credentialsOf } from '../etcd/client/credentials.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { metricsTls, metricsUrl } from '../etcd/client/metrics-address.ts';
@@ -56,7 +57,7 @@ async function sight(access: ClusterAccess, endpoint: string, options: SightOpti
   const { keyPrefix, signal, contactMs = CONTACT_TIMEOUT_MS } = options;
   const limited = (ms = RESPONSE_TIMEOUT_MS): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
   // A token of this cluster is not valid in another, so the first calls go without one.
-  const anonymous = { ...access, user: undefined, password: undefined };
+  const anonymous = withoutLogin(access);
   const read = (through: ClusterAccess, ms?: number): Promise<ServedSuccessions | undefined> =>
     readSuccession(through, endpoint, { keyPrefix, signal: limited(ms) }).catch(() => undefined);
   const statusMs = options.responding?.includes(endpoint) === true ? RESPONSE_TIMEOUT_MS : contactMs;

@@ -19,6 +19,11 @@ export function accessThrough(access: ClusterAccess, endpoints: readonly string[
   return { ...access, endpoints, configured: access.configured ?? access.endpoints, discover: false };
 }
 
+/** For calls that must work without a login, which needs a quorum. A client certificate is still sent. */
+export function withoutLogin(access: ClusterAccess): ClusterAccess {
+  return { ...access, user: undefined, password: undefined };
+}
+
 /**
  * Learners accept no writes and cannot grant the lock.
  * @returns access to the voters at their own addresses, if the configuration lists only learners

@@ -7,6 +7,7 @@ import type { RequestOptions } from 'node:http';
 import { networkInterfaces } from 'node:os';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
+import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
 import { probePort } from './port-state.ts';
@@ -170,7 +171,7 @@ export async function probeEndpoints(access: ClusterAccess, { signal, timeoutMs 
   const probeAccess: ClusterAccess = { ...access, requestTimeoutMs: timeoutMs, dialTimeoutMs: timeoutMs };
   const observations = await Promise.all(
     access.endpoints.map(async (endpoint) => {
-      const observation = await probeEndpoint({ ...probeAccess, user: undefined, password: undefined }, endpoint, signal);
+      const observation = await probeEndpoint(withoutLogin(probeAccess), endpoint, signal);
       if (access.user === undefined || (observation !== undefined && observation.peerUrls.length > 0)) return observation;
       // Since 3.5.28 and 3.6.9, etcd reports less to unauthenticated clients.
       return (await probeEndpoint(probeAccess, endpoint, signal)) ?? observation;

@@ -1,7 +1,7 @@
 /** Finds where to log in while this host's member is down, if the operator has given a password but no endpoints. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { isHttp, votersInSettings } from '../../doctor/host/addresses.ts';
-import { accessOf } from '../../etcd/client/access.ts';
+import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { isServing } from '../../platform/service/start.ts';
 import { sightMembers } from '../../succession/sightings.ts';
@@ -17,7 +17,7 @@ export async function withLoginEndpoints(cluster: ClusterConfig, instance: EtcdI
   if (cluster.user === undefined || !verifiesHosts || (await isServing(localUrl, signal))) return cluster;
   const peers = votersInSettings(instance).filter(({ name }) => name !== instance.effective.name);
   const urls = peers.flatMap(({ peerUrls }) => peerUrls.filter((url) => isHttp(url))).map((url) => withHostOf(url, localUrl));
-  const anonymous = { ...accessOf(cluster), user: undefined, password: undefined };
+  const anonymous = withoutLogin(accessOf(cluster));
   const sightings = await sightMembers(anonymous, urls, { keyPrefix: cluster.keyPrefix, signal });
   // A member without data has no cluster ID. Then the hosts must agree on one.
   const clusterId = instance.identity?.clusterId ?? sightings[0]?.clusterId;
