@@ -20,7 +20,10 @@ export function withCluster<Context extends JobContext>(context: Context, cluste
   return { ...context, cluster, config: { ...context.config, clusters: { ...context.config.clusters, [cluster.name]: cluster } } };
 }
 
+/** Reaches one member only. */
+export type MemberAccess = ClusterAccess & { readonly endpoints: readonly [string] };
+
 /** Restricts the access to an address of this host, or one that the operator named. It may receive the password. */
-export function accessAt({ cluster }: Pick<RecoverContext, 'cluster'>, endpoint: string): ClusterAccess {
+export function accessAt({ cluster }: Pick<RecoverContext, 'cluster'>, endpoint: string): MemberAccess {
   return { ...accessOf(cluster), endpoints: [endpoint], discover: false };
 }

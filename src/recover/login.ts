@@ -30,19 +30,23 @@ export async function checkLogin(
   { mayChange, ignoresCommonName = false }: { readonly mayChange: boolean; readonly ignoresCommonName?: boolean | undefined },
 ): Promise<string[]> {
   if (summary?.auth !== true) return [];
-  const { user, tls } = login;
-  if (user === undefined && tls?.certFile === undefined)
-    throw refused('the data has authentication enabled, so the new member could not be verified', 'add --user root and --password-file');
-  if (user === undefined && ignoresCommonName)
-    throw refused(
-      'the data has authentication enabled, and without client-cert-auth etcd takes no user from a certificate, so the new member could not be verified',
-      'add --user root and --password-file',
-    );
-  const { rootUsers } = summary;
-  const mismatch = user === undefined ? compareCertificate(rootUsers, tls!.certFile!) : await comparePassword(rootUsers, user, login);
+  const mismatch = await compareLogin(summary.rootUsers, login, ignoresCommonName);
   if (mismatch === undefined) return [];
   if (mayChange) return [`the database ${mismatch.what}. Unless the recovered data differs in that, the new member cannot be verified`];
   throw refused(`the data ${mismatch.what}, so the new member could not be verified`, mismatch.hint);
+}
+
+async function compareLogin(rootUsers: readonly RootUser[], login: Login, ignoresCommonName: boolean): Promise<Mismatch | undefined> {
+  const { user, tls } = login;
+  if (user !== undefined) return comparePassword(rootUsers, user, login);
+  const hint = 'add --user root and --password-file';
+  if (tls?.certFile === undefined) throw refused('the data has authentication enabled, so the new member could not be verified', hint);
+  if (ignoresCommonName)
+    throw refused(
+      'the data has authentication enabled, and without client-cert-auth etcd takes no user from a certificate, so the new member could not be verified',
+      hint,
+    );
+  return compareCertificate(rootUsers, tls.certFile);
 }
 
 function compareCertificate(rootUsers: readonly RootUser[], certFile: string): Mismatch | undefined {

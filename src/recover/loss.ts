@@ -8,7 +8,7 @@ import { listStoredData, openBackupsOf, readStoredCopies, type StoredData } from
 import type { DataCopy } from '../restore/loss/types.ts';
 import type { Proposal } from './assess.ts';
 import type { RecoverContext } from './context.ts';
-import { locationOf, othersOf } from './decide/members.ts';
+import { locationOf, lostClusterIdsOf, othersOf } from './decide/members.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
 import type { LocalMember } from './host/types.ts';
 import type { AddressProbe } from './old-cluster.ts';
@@ -118,6 +118,5 @@ async function readOtherCopies(other: OldMember, { probe, successor }: RebuildSc
 }
 
 function lostClustersOf([, ...further]: readonly OldCluster[]): DataCopy[] {
-  const lostIds = further.filter(({ members }) => members.length === 0).flatMap(({ clusterId }) => clusterId ?? []);
-  return lostIds.map((clusterId) => unreadableCopy('cluster', clusterId, 'it is declared lost'));
+  return lostClusterIdsOf(further).map((clusterId) => unreadableCopy('cluster', clusterId, 'it is declared lost'));
 }

@@ -12,7 +12,7 @@ import { type Proposal, proposeRebuild } from './assess.ts';
 import type { RecoverContext } from './context.ts';
 import { withControlPlane } from './control-plane.ts';
 import { decide, type Plan } from './decide/decide.ts';
-import { joinStartOf } from './decide/join.ts';
+import { joinHostOf, joinStartOf } from './decide/join.ts';
 import { isUnreachable, ownClusterOf } from './decide/members.ts';
 import type { Command, Facts, GatheredFacts, HostFacts, Observation } from './decide/types.ts';
 import { compareWithMember } from './history.ts';
@@ -199,13 +199,14 @@ async function checkMemberHealth(
 /** Returns the member as it was before any unfinished run, and the client URL that `--join` means. */
 function resolveJoin(request: PlanRequest, situation: Facts['situation']): { readonly joiner: LocalMember; readonly endpoint: string } {
   const { member, journal, command } = request;
-  const start = joinStartOf(journal, command.joinHost);
+  const joinHost = joinHostOf(command);
+  const start = joinStartOf(journal, joinHost);
   const joiner = start === 'new' ? member : gathered(request, 'journal').member;
   if (start === 'resume' && journal?.mode === 'join') return { joiner, endpoint: journal.joining.endpoint };
   const rebuild = journal?.mode === 'rebuild' ? journal.rebuild : undefined;
   const listing = situation ?? rebuild;
   const oldMembers = listing === undefined ? [] : ownClusterOf(listing).members;
-  return { joiner, endpoint: endpointOf(command.joinHost, joiner, oldMembers) };
+  return { joiner, endpoint: endpointOf(joinHost, joiner, oldMembers) };
 }
 
 async function observeSuperseded(journal: SavedJournal, readings: Readings, given: RecoverContext): Promise<Observation> {

@@ -168,7 +168,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
   let result: RestoredCheck;
   let freed: readonly string[] = [];
   try {
-    await startAndWait(member, access.endpoints[0]!, signal);
+    await startAndWait(member, access.endpoints[0], signal);
     result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);

@@ -1,7 +1,6 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
-import type { ClusterAccess } from '../etcd/types.ts';
 import type { DataPaths } from '../local-data/data-dir.ts';
 import { findExisting } from '../local-data/paths.ts';
 import { WAL_FILE_BYTES } from '../local-data/wal.ts';
@@ -9,7 +8,7 @@ import { fillsQuota } from '../member/quota.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatBytes } from '../util/units.ts';
-import type { RecoverContext } from './context.ts';
+import type { MemberAccess, RecoverContext } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 
 export { fillsQuota, quotaOf } from '../member/quota.ts';
@@ -65,8 +64,8 @@ export async function checkDiskSpace({ dataDir, walDir }: DataPaths, { bytes, de
  * @returns what was done
  * @throws WardenError `no-space` if the live data fills the quota
  */
-export async function makeRoom(access: ClusterAccess, quota: number, { signal, progress }: RecoverContext): Promise<string[]> {
-  return withMember(access, access.endpoints[0]!, async (client) => {
+export async function makeRoom(access: MemberAccess, quota: number, { signal, progress }: RecoverContext): Promise<string[]> {
+  return withMember(access, access.endpoints[0], async (client) => {
     const before = await client.status(signal);
     if (!fillsQuota(before.dbSize, quota)) return [];
     progress({ step: 'check', message: 'defragmenting the database, which fills the quota' });

@@ -4,6 +4,7 @@ import type { Succession } from '../../src/format/succession.ts';
 import { decide } from '../../src/recover/decide/decide.ts';
 import type {
   Command,
+  CommandMode,
   Facts,
   Observation,
   OldCluster,
@@ -94,13 +95,13 @@ export const QUORUM: Read[] = [{ member: 'n2', outcome: 'ok' }];
 export const UNCHANGED = { done: [], wasStopped: false };
 
 export interface Given extends Partial<Omit<Facts, 'command' | 'host'>> {
-  readonly command?: Partial<Command>;
+  readonly command?: Partial<Omit<Command, 'mode'>> & (CommandMode | { readonly mode?: never });
   readonly host?: Partial<Facts['host']>;
 }
 
 export function decideOn({ command, host, ...more }: Given) {
   return decide({
-    command: { mode: 'recover', named: '', joinHost: '', lost: [], survivors: [], ...command },
+    command: { mode: 'recover', named: '', lost: [], survivors: [], ...command },
     host: {
       name: 'n1',
       dataDir: '/data',

@@ -2,7 +2,8 @@
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, usageError, WardenError } from '../../errors.ts';
-import type { Command, NothingToDo } from '../../recover/decide/types.ts';
+import { joinHostOf } from '../../recover/decide/join.ts';
+import type { Command, CommandMode, NothingToDo } from '../../recover/decide/types.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
@@ -75,34 +76,33 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
 async function planAndRun(given: Omit<Call, 'readings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
-  const joinHost = options.join?.trim() ?? '';
-  const mode = modeOf(invocation);
-  const rebuildRequest = mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
+  const asked = modeOf(invocation);
+  const rebuildRequest = asked.mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
   const survivors = rebuildRequest?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
-  const command = { mode, named: namedSourceOf(invocation), joinHost, lost: options.lost ?? [], survivors } as const;
+  const command: Command = { ...asked, named: namedSourceOf(invocation), lost: options.lost ?? [], survivors };
   const request: PlanRequest = { ...host, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
 
   const { plan, readings } = await planRun(request, context);
   const call: Call = { ...given, readings };
   if (plan.action === 'undo') return undo(call, plan, command);
-  if (plan.action === 'join') return join(call, plan, joinHost);
+  if (plan.action === 'join') return join(call, plan, joinHostOf(command));
   if (plan.action === 'repair') return repair(call, plan);
   if (plan.action === 'none') return nothingToDo(call, plan, command);
   if (plan.action === 'resume' && journal?.mode === 'rebuild') return resume(call, plan, journal, gathered(request, 'rebuild'));
   return rebuild(call, plan, gathered(request, 'rebuild'), command);
 }
 
-function modeOf({ options }: RecoverInvocation): Command['mode'] {
-  if (options.undo === true) return 'undo';
-  return options.join === undefined ? 'recover' : 'join';
+function modeOf({ options }: RecoverInvocation): CommandMode {
+  if (options.undo === true) return { mode: 'undo' };
+  return options.join === undefined ? { mode: 'recover' } : { mode: 'join', joinHost: options.join.trim() };
 }
 
-async function nothingToDo(call: Call, { why }: NothingToDo, { joinHost }: Command): Promise<CommandResult> {
+async function nothingToDo(call: Call, { why }: NothingToDo, command: Command): Promise<CommandResult> {
   const { member, journal } = call;
   if (why === 'healthy') return nothingBroken(call);
   if (why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
   return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${journal?.successor}`, [
-    `for a new recovery, start \`recover\` on ${joinHost} first, then run this command again`,
+    `for a new recovery, start \`recover\` on ${joinHostOf(command)} first, then run this command again`,
   ]);
 }
 

@@ -37,7 +37,7 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
     backups: backups.length,
     partial: backups.filter(({ state }) => state !== 'complete').length,
     suspect: backups.filter(({ suspect }) => suspect !== undefined).length,
-    proved: proved && { id: proved.id, time: timeOf(proved), members: proved.proof!.members },
+    proved: proved?.proof && { id: proved.id, time: timeOf(proved), members: proved.proof.members },
     disagreement,
     drills: [...new Set(backups.flatMap(({ copies }) => copies.map(({ store }) => store)))].map((store) => {
       const known = drillsOn(catalog, store);

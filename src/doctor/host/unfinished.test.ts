@@ -13,12 +13,12 @@ const journalWith = (part: Partial<OpenJournal>): OpenJournal => ({
 });
 const commandsOf = (part: Partial<OpenJournal>): string[] => unfinishedFinding(journalWith(part)).steps!.flatMap((step) => step.commands);
 
-test('a recovery that has only waited for other hosts binds no one', () => {
+test('a recovery that has only waited for other hosts need not be finished', () => {
   expect(hasChangedHost(journalWith({ done: [] }), false)).toBe(false);
   expect(hasChangedHost(journalWith({ done: ['stop-others'] }), false)).toBe(false);
 });
 
-test('a recovery binds the host once etcd is held, even if its journal lacks that step', () => {
+test('a recovery must be finished once etcd is held, even if its journal lacks that step', () => {
   expect(hasChangedHost(journalWith({ done: [] }), true)).toBe(true);
   expect(hasChangedHost(journalWith({ done: [], wasStopped: true }), false)).toBe(true);
   expect(hasChangedHost(journalWith({}), false)).toBe(true);

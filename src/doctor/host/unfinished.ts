@@ -9,7 +9,7 @@ const WAITING_STEP = 'stop-others';
 const UNDO = 'etcd-warden recover --undo';
 
 /**
- * A journal in which nothing was changed binds no one.
+ * A run that has changed nothing need not be finished.
  * @param isHeld etcd or its clients are kept stopped. The journal lacks that step if the run ended within it
  */
 export function hasChangedHost({ state, done, wasStopped }: OpenJournal, isHeld: boolean): boolean {

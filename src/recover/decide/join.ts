@@ -5,7 +5,12 @@ import { command } from '../../util/quote.ts';
 import { majorityOf, ownClusterOf } from './members.ts';
 import { effectiveRunOf, isHalfway, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import type { Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
+import type { Command, Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
+
+export function joinHostOf(command: Command): string {
+  if (command.mode !== 'join') throw new TypeError(`the mode ${command.mode} has no host to join`);
+  return command.joinHost;
+}
 
 /** A rebuild that no client has seen is taken back. Its data would not show which cluster the member belonged to. */
 export function joinStartOf(journal: PastRun | undefined, joinHost: string): JoinDecision['start'] | Refusal {
@@ -19,7 +24,7 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
 
 export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | NothingToDo {
   const { host, journal, situation, target } = facts;
-  const start = joinStartOf(journal, facts.command.joinHost);
+  const start = joinStartOf(journal, joinHostOf(facts.command));
   if (start instanceof Refusal) return start;
 
   const isOldMemberInPlace = start === 'new' || journal?.successor === undefined;

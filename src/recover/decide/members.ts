@@ -13,6 +13,16 @@ export function ownClusterOf({ clusters: [own] }: Pick<Observation, 'clusters'>)
   return own;
 }
 
+/** Returns the entry of a rival that the operator has declared lost. Its members are unknown. */
+export function lostCluster({ clusterId }: Pick<OldCluster, 'clusterId'>): OldCluster {
+  return { clusterId, members: [] };
+}
+
+/** Journals store no other mark for such a cluster than its empty member list. */
+export function lostClusterIdsOf(clusters: readonly OldCluster[]): string[] {
+  return clusters.filter(({ members }) => members.length === 0).flatMap(({ clusterId }) => clusterId ?? []);
+}
+
 /** A member that is known only from `initial-cluster` has the ID 0. */
 export function hasMemberId({ id }: OldMember): boolean {
   return id !== '0';

@@ -9,6 +9,7 @@ import {
   isRunning,
   majorityOf,
   mustBeDeclared,
+  lostCluster,
   othersOf,
   ownClusterOf,
   type Quorum,
@@ -133,7 +134,7 @@ function membersToAwait(clusters: readonly OldCluster[], toldToStop: readonly st
 /** Adds the rivals that are declared lost. The new cluster supersedes them too, so that their return is noticed. */
 function withLostRivals(clusters: readonly OldCluster[], rivals: readonly Rival[]): OldCluster[] {
   const unlisted = rivals.filter((rival) => clusters.every(({ clusterId }) => clusterId !== rival.clusterId));
-  return [...clusters, ...unlisted.map(({ clusterId }) => ({ clusterId, members: [] }))];
+  return [...clusters, ...unlisted.map(lostCluster)];
 }
 
 /** The cluster of the newest backup is superseded too if this host has lost it, for example after a new `kubeadm init`. */

@@ -2,7 +2,7 @@
 import { type Succession, successionsAround, supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore-plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { isNamedIn, othersOf } from './members.ts';
+import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { Observation } from './types.ts';
 
@@ -73,9 +73,7 @@ function supersedingRivals(observed: Observation, family: Family): Rival[] {
 
 /** A cluster that was declared lost has no listed members, so nothing else would notice its return. */
 function returnedRivals(observed: Observation, family: Family): Rival[] {
-  return observed.clusters
-    .filter(({ members }) => members.length === 0)
-    .flatMap(({ clusterId }) => clusterId ?? [])
+  return lostClusterIdsOf(observed.clusters)
     .filter((id) => responds(id, observed))
     .map((id) => recordedRivalOf(id, observed, family));
 }

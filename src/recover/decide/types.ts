@@ -137,12 +137,14 @@ export interface PastJoin extends RunProgress {
 /** What the journal of this host says. */
 export type PastRun = PastRebuild | PastJoin;
 
-export interface Command {
-  readonly mode: 'recover' | 'join' | 'undo';
+/** `joinHost` is the value of `--join`. */
+export type CommandMode = { readonly mode: 'recover' | 'undo' } | { readonly mode: 'join'; readonly joinHost: string };
+
+export type Command = CommandMode & CommandOptions;
+
+interface CommandOptions {
   /** The source as the operator named it, or empty. */
   readonly named: string;
-  /** The value of `--join`, or empty. */
-  readonly joinHost: string;
   /** The values of `--lost`. */
   readonly lost: readonly string[];
   /** The IDs of the members that `--survivor` shows to be stopped by `--join`. */

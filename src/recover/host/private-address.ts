@@ -3,10 +3,9 @@ import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
-import type { ClusterAccess } from '../../etcd/types.ts';
 import { writeEdit } from '../../local-data/files.ts';
 import { valueOf } from '../../platform/settings.ts';
-import { accessAt, type RecoverContext } from '../context.ts';
+import { accessAt, type MemberAccess, type RecoverContext } from '../context.ts';
 import { type Journal, saveJournal } from '../journal.ts';
 import { reloadUnits, serviceOf } from './service.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
@@ -34,7 +33,7 @@ export async function readPrivateChanges(member: LocalMember, signal: AbortSigna
 }
 
 /** etcd must be stopped. @returns the access to the private address */
-export async function enterPrivateAddress(journal: Journal, context: RecoverContext): Promise<ClusterAccess> {
+export async function enterPrivateAddress(journal: Journal, context: RecoverContext): Promise<MemberAccess> {
   const { member } = journal;
   const { signal } = context;
   await leavePrivateAddress(journal, signal);

@@ -25,6 +25,7 @@ import { inspectDataDir } from '../../member-data/inspect.ts';
 import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
 import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
+import { recordedIn } from '../decide/progress.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
 import { listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import { START_TIMEOUT_MS } from '../host/service.ts';
@@ -239,8 +240,8 @@ export const TASKS = {
   },
 } as const;
 
-async function verifyMembers({ rebuild, restoreRecord }: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
-  const compareRecord = restoreRecord!;
+async function verifyMembers(built: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
+  const compareRecord = recordedIn(built, 'restoreRecord');
   const deadlineMs = performance.now() + START_TIMEOUT_MS;
   for (;;) {
     const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
@@ -248,7 +249,7 @@ async function verifyMembers({ rebuild, restoreRecord }: BuiltCluster, { cluster
     const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
     if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
     if (result.outcome !== 'waiting' || performance.now() > deadlineMs)
-      return verdictOf(result, rebuild, compareRecord, 'read the logs of the pods');
+      return verdictOf(result, built.rebuild, compareRecord, 'read the logs of the pods');
   }
 }
 

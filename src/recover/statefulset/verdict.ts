@@ -157,7 +157,7 @@ async function planAs(member: LocalMember, input: VerdictInput, context: TaskCon
   const elsewhere = ofSameCluster.map(({ name, disk }) => ({ ...disk, disk: undefined, host: name }));
   const { plan, readings } = await planRun(
     {
-      command: { mode: 'recover', named, joinHost: '', lost, survivors: [] },
+      command: { mode: 'recover', named, lost, survivors: [] },
       member,
       rebuild: { ...context.request, elsewhere, flags: [] },
       fromCluster: { diagnosis, refine: (situation) => refine(situation, input, context.signal) },

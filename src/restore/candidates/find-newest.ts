@@ -133,7 +133,10 @@ async function locateDisks(
   const instances = listed ?? (await listInstances(signal));
   const members = view?.members ?? [];
   const wanted = {
-    clusterIds: [...(members.length === 0 ? [] : [hex(view!.clusterId)]), ...(catalog === undefined ? [] : clusterIdsOf(catalog))],
+    clusterIds: [
+      ...(view === undefined || members.length === 0 ? [] : [hex(view.clusterId)]),
+      ...(catalog === undefined ? [] : clusterIdsOf(catalog)),
+    ],
     members,
     seen: catalog?.backups.flatMap(({ manifest }) => manifest.member ?? []),
     endpoints: access?.endpoints ?? members.flatMap(({ askedAt }) => askedAt ?? []),
@@ -142,7 +145,7 @@ async function locateDisks(
   const running = matches.find(({ instance, isForeign }) => instance.pid !== undefined && !isForeign)?.instance.label;
   const own = matches.flatMap(({ instance: { effective, next, conflict, pid } }) =>
     // With an option, only running members add their directories.
-    dataDir !== undefined && pid === undefined ? [] : conflict === undefined ? [effective] : [effective, next!],
+    dataDir !== undefined && pid === undefined ? [] : conflict === undefined || next === undefined ? [effective] : [effective, next],
   );
   const known = own.flatMap((launch) => (launch.dataDir === undefined ? [] : [{ dataDir: launch.dataDir, walDir: launch.walDir }]));
   if (dataDir !== undefined) {

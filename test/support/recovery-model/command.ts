@@ -2,7 +2,7 @@
 import { WardenError } from '../../../src/errors.ts';
 import { supersededBy } from '../../../src/format/succession.ts';
 import { decide, type Plan } from '../../../src/recover/decide/decide.ts';
-import { joinStartOf } from '../../../src/recover/decide/join.ts';
+import { joinHostOf, joinStartOf } from '../../../src/recover/decide/join.ts';
 import { findUndeclared, lostAfterResume, othersOf, resolveLost } from '../../../src/recover/decide/members.ts';
 import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
@@ -90,9 +90,9 @@ function planOn(run: Run, command: Command): Planned {
       return describe(world, host, source.clusterId, source.members);
     },
     target({ situation }) {
-      const old = joinStartOf(journal, command.joinHost) === 'new' ? data : journal!.old;
-      const endpoint = clientUrlOf(command.joinHost);
-      const isAnnounced = world.host(command.joinHost).journal?.state === 'running';
+      const old = joinStartOf(journal, joinHostOf(command)) === 'new' ? data : journal!.old;
+      const endpoint = clientUrlOf(joinHostOf(command));
+      const isAnnounced = world.host(joinHostOf(command)).journal?.state === 'running';
       return { endpoint, found: readTarget(run, endpoint, old, (situation ?? recorded).successions), isAnnounced, isFinal: true };
     },
   };
@@ -155,11 +155,11 @@ function* execute(
     yield* perform(run, last!, undoOrder(shape(last!), last!));
   } else if (plan.action === 'join') {
     if (plan.start === 'take-back') {
-      showAccount(world, plan.succession && world.host(facts.command.joinHost).data, onDisks(host, last!.old));
+      showAccount(world, plan.succession && world.host(joinHostOf(facts.command)).data, onDisks(host, last!.old));
       last!.state = 'undoing';
       yield* perform(run, last!, takeBackOrder(shape(last!), last!));
     }
-    const joining = { host: facts.command.joinHost, endpoint: plan.endpoint };
+    const joining = { host: joinHostOf(facts.command), endpoint: plan.endpoint };
     const journal: ModelJournal =
       plan.start === 'resume' ? last! : { ...fresh(), mode: 'join', joining, old: host.data, earlier: [...earlier, ...withdrawnOn(host)] };
     yield* perform(run, journal, joinOrder(shape(journal)));

@@ -2,7 +2,7 @@
 import { WardenError } from '../../../src/errors.ts';
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
-import type { Command } from '../../../src/recover/decide/types.ts';
+import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
 import { ManualOperator, settle } from './by-hand.ts';
 import { LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
@@ -14,7 +14,7 @@ const MOVES = 400;
 const ADVICE_ROUNDS = 400;
 /** Manual work can leave clusters that nothing relates to each other, so the advice need not unite them. */
 const MANUAL_ADVICE_ROUNDS = 40;
-const PLAIN: Command = { mode: 'recover', named: '', joinHost: '', lost: [], survivors: [] };
+const PLAIN: Command = { mode: 'recover', named: '', lost: [], survivors: [] };
 
 interface Typed {
   readonly host: Host;
@@ -174,10 +174,11 @@ class Story {
   #type({ host, command }: Typed, isHonest = this.#isHonest): void {
     const { world } = this;
     if (!host.isUp || host.process !== undefined || (host.onlyJoins && command.mode !== 'join')) return;
-    if (command.joinHost === host.name) return;
-    if (command.joinHost === 'HOST') world.fail('the advice names no host');
+    const joinHost = command.mode === 'join' ? command.joinHost : undefined;
+    if (joinHost === host.name) return;
+    if (joinHost === 'HOST') world.fail('the advice names no host');
     this.#typed.set(host, command);
-    const { mode, joinHost, named, lost } = command;
+    const { mode, named, lost } = command;
     world.note(`${host.name}# ${[mode, joinHost, named, lost.length > 0 ? `--lost ${lost.join()}` : ''].filter(Boolean).join(' ')}`);
     const operator: Operator = {
       isHonest,
@@ -195,10 +196,11 @@ class Story {
   /** Reads a hint as an operator would: commands in backquotes, the host after them, and flags to add. */
   #commandsIn(text: string, { host, command }: Typed): Typed[] {
     const spelled = Array.from(text.matchAll(/`etcd-warden recover([^`]*)`(?: on (n\d))?/g), ([, args = '', where]): Typed => {
-      const joinHost = /--join (\S+)/.exec(args)?.[1] ?? '';
-      const mode = args.includes('--undo') ? 'undo' : joinHost === '' ? 'recover' : 'join';
+      const joinHost = /--join (\S+)/.exec(args)?.[1];
+      const mode: CommandMode =
+        joinHost === undefined ? { mode: args.includes('--undo') ? 'undo' : 'recover' } : { mode: 'join', joinHost };
       const named = sourcesIn(args)[0] ?? '';
-      return { host: where === undefined ? host : this.world.host(where), command: { ...PLAIN, mode, joinHost, named } };
+      return { host: where === undefined ? host : this.world.host(where), command: { ...PLAIN, ...mode, named } };
     });
     const added = [
       ...Array.from(text.matchAll(/add --lost ([\w,]*\w)/g), ([, names]) => ({ lost: [...command.lost, ...names!.split(',')] })),

@@ -1,5 +1,6 @@
 /** What an operator has to declare with `--lost` before pods are stopped. A pod can be stopped from anywhere, so none waits for another. */
 import { command } from '../../../util/quote.ts';
+import { lostCluster } from '../members.ts';
 import { Refusal } from '../refusal.ts';
 import type { OldCluster, OldMember } from '../types.ts';
 import type { PastPodRun, PodFacts, SetChange } from './types.ts';
@@ -38,7 +39,7 @@ export function declarationsOf(plan: SetChange, pods: readonly PodFacts[], run: 
   const declaredEarlier = (run?.rebuild.lost ?? []).map(memberNamed);
   const members = [...pods.map((pod) => declarableOf(pod, listed)), ...outsiders, ...declaredEarlier];
   return {
-    clusters: [{ clusterId: undefined, members }, ...clusters.map(({ clusterId }) => ({ clusterId, members: [] }))],
+    clusters: [{ clusterId: undefined, members }, ...clusters.map(lostCluster)],
     findRefusal(lost) {
       const names = lost.map(({ name }) => name);
       return findOutsiders(outsiders, listed, names) ?? findUndeclaredPods(plan.touched, names);

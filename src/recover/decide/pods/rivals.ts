@@ -1,5 +1,6 @@
 /** Applies the rules about rivals to a StatefulSet. A pod has no host to join from, so the advice differs. */
 import { evaluateOthers } from '../gates.ts';
+import { lostCluster } from '../members.ts';
 import { Refusal } from '../refusal.ts';
 import { isDeclaredLost, rivalRefusal, rivalsOf } from '../rivals.ts';
 import type { Observation, OldCluster } from '../types.ts';
@@ -12,7 +13,7 @@ import type { PastPodRun } from './types.ts';
 export function settleRivals(observed: Observation, run: PastPodRun, lost: readonly string[]): OldCluster[] | Refusal {
   const rivals = rivalsOf(observed, run.successor);
   const rival = rivals.find((each) => !isDeclaredLost(each, lost));
-  if (rival === undefined) return [...run.rebuild.clusters, ...rivals.map(({ clusterId }) => ({ clusterId, members: [] }))];
+  if (rival === undefined) return [...run.rebuild.clusters, ...rivals.map(lostCluster)];
   const { clusterId } = rival;
   return new Refusal(
     'rival',
