@@ -86,41 +86,68 @@ export async function findWrongEnd(
   const { revisions } = newest ?? (await readNewestWrites(db.file, signal));
   // Without a record of its last revision, the database has not changed since it was compacted.
   const last = revisions[0]?.revision === revision ? revisions[0] : undefined;
-  const leaseOf = ({ key }: StoredWrite): bigint | undefined =>
-    revisions
-      .slice(1)
-      .flatMap(({ writes }) => writes)
-      .find((earlier) => earlier.key.equals(key))?.lease;
-  const lease = last && leaseOf(last.writes[0]!);
-  const isWriter = (writes: EntryWrites): boolean => {
-    if (last === undefined) return writes.compactedTo === compactRevision;
-    const revokesOther = writes.revokedLease !== undefined && lease !== undefined && writes.revokedLease !== lease;
-    return !revokesOther && last.writes.every((write) => explains(writes, write));
-  };
-  const from = last === undefined ? log.first : await findRecentEntry(db, index, revisions.at(-1)!.revision, signal);
-  let idle: Buffer[] = [];
-  let writer: number | undefined;
-  for await (const entry of readEntries(log, { from, to: applied }, signal)) {
-    const writes = writesOf(entry.bytes);
-    const mayWrite = writes.puts.length + writes.deletions.length > 0 || writes.revokedLease !== undefined;
-    if (isWriter(writes)) [idle, writer] = [[], entry.index];
-    else if (mayWrite && idle.length < MAX_IDLE_ENTRIES) idle.push(Buffer.from(entry.bytes));
-  }
+  const isWriter =
+    last === undefined ? ({ compactedTo }: EntryWrites) => compactedTo === compactRevision : writerTestOf(last.writes, revisions.slice(1));
+  const from = last === undefined ? log.first : await findRecentEntry(db, index, (revisions.at(-1) ?? last).revision, signal);
+  const { writer, idle } = await findLastWriter(index, from, isWriter, signal);
+
   // The last revision may be beyond the end of the log.
   if (writer === undefined && log.last.index < applied) return undefined;
   if (writer === undefined && last !== undefined && coveredFrom !== undefined)
     return `the raft log does not have the write of revision ${revision}`;
   if (idle.length === 0 || mayHaveRejected(summary, index, writer ?? 1)) return undefined;
-  const transactions = idle.flatMap((bytes) => transactionOf(bytes) ?? []);
-  const revoked = new Set(idle.flatMap((bytes) => writesOf(bytes).revokedLease ?? []));
+  const isIncomplete = await wouldChange(db, idle, leases, signal);
+  return isIncomplete ? `the raft log has a write after revision ${revision} that it lacks` : undefined;
+}
+
+type WriterTest = (writes: EntryWrites) => boolean;
+
+/** Returns a test for whether an entry can have made these writes. A revocation must be of the lease that the keys had. */
+function writerTestOf(stored: readonly StoredWrite[], earlierRevisions: NewestWrites['revisions']): WriterTest {
+  const earlierWrites = earlierRevisions.flatMap(({ writes }) => writes);
+  const lease = earlierWrites.find(({ key }) => stored[0]?.key.equals(key))?.lease;
+  return (writes) => {
+    const revokesOther = writes.revokedLease !== undefined && lease !== undefined && writes.revokedLease !== lease;
+    return !revokesOther && stored.every((write) => explains(writes, write));
+  };
+}
+
+interface LastWriter {
+  /** The index of the last applied entry that passes the test. */
+  readonly writer: number | undefined;
+  /** The applied entries after it that could write, and must have had no effect. */
+  readonly idle: readonly Buffer[];
+}
+
+async function findLastWriter({ log, applied }: LogIndex, from: number, isWriter: WriterTest, signal: AbortSignal): Promise<LastWriter> {
+  let idle: Buffer[] = [];
+  let writer: number | undefined;
+  for await (const entry of readEntries(log, { from, to: applied }, signal)) {
+    const writes = writesOf(entry.bytes);
+    const mayWrite = writes.puts.length + writes.deletions.length > 0 || writes.revokedLease !== undefined;
+    if (isWriter(writes)) {
+      writer = entry.index;
+      idle = [];
+    } else if (mayWrite && idle.length < MAX_IDLE_ENTRIES) {
+      idle.push(Buffer.from(entry.bytes));
+    }
+  }
+  return { writer, idle };
+}
+
+/** Whether one of the entries would certainly change the database as it is now. */
+async function wouldChange(db: Bolt, entries: readonly Buffer[], leases: ReadonlySet<bigint>, signal: AbortSignal): Promise<boolean> {
+  const transactions = entries.flatMap((bytes) => transactionOf(bytes) ?? []);
+  const revoked = new Set(entries.flatMap((bytes) => writesOf(bytes).revokedLease ?? []));
   const state = await readKeys(db, transactions, revoked, signal);
   const hasEffect = ({ comparisons, success, failure }: Transaction): boolean => {
-    const { puts, deletions } = comparisons.every((each) => holds(each, state.get(each.key.toString('latin1')))) ? success : failure;
+    const succeeds = comparisons.every((each) => holds(each, state.get(each.key.toString('latin1'))));
+    const { puts, deletions } = succeeds ? success : failure;
     const mayFail = puts.some(({ value, lease }) => value === undefined || lease === undefined || (lease !== 0n && !leases.has(lease)));
-    return !mayFail && (puts.length > 0 || deletions.some(({ key, end }) => end.length === 0 && state.has(key.toString('latin1'))));
+    const deletesKey = deletions.some(({ key, end }) => end.length === 0 && state.has(key.toString('latin1')));
+    return !mayFail && (puts.length > 0 || deletesKey);
   };
-  const isIncomplete = transactions.some(hasEffect) || [...state.values()].some(({ lease }) => revoked.has(lease));
-  return isIncomplete ? `the raft log has a write after revision ${revision} that it lacks` : undefined;
+  return transactions.some(hasEffect) || [...state.values()].some(({ lease }) => revoked.has(lease));
 }
 
 /** @returns an entry that is not newer than the one that wrote the last revision */

@@ -99,6 +99,17 @@ function databaseIn({ path }: DataDirOptions): string {
   return join(path, 'member', 'snap', 'db');
 }
 
+type Salvage = Built<Salvaged> & { readonly revision: bigint };
+
+/** Each revision by which a salvage ends earlier counts as one lost record. */
+function losesLess(one: Salvage, other: Salvage): boolean {
+  return sizeOf(one.loss) + Number(other.revision - one.revision) < sizeOf(other.loss);
+}
+
+function isSameLoss(confirmed: Loss, found: Loss): boolean {
+  return JSON.stringify([confirmed.holes, confirmed.doubtfulKeys]) === JSON.stringify([found.holes, found.doubtfulKeys]);
+}
+
 class BaseSearch {
   readonly skipped: string[] = [];
   readonly #job: Omit<Attempt, 'scratch'>;
@@ -138,40 +149,56 @@ class BaseSearch {
     const { damage, trees } = this.#damaged;
     if (options.salvage === undefined || damage instanceof UnusableDatabase) return undefined;
     const { bump, confirmed } = options.salvage;
-    const base = { base: 'salvage' } as const;
-    let best: (Built<Salvaged> & { readonly revision: bigint }) | undefined;
+    const best = await this.#salvageBest(trees);
+    if (best === undefined) return undefined;
     try {
-      for (const tree of trees) {
-        const built = await this.#build(base, async (attempt) => {
-          const salvaged = await salvageTree(tree, attempt);
-          const revision = await withDatabase(salvaged.file, context.signal, async (_, { head }) => head.revision);
-          const lostEnd = await this.#findShortfall(salvaged, sizeOf(salvaged.loss) === 0);
-          if (sizeOf(salvaged.loss) > 0) await discardHistory(salvaged.file, 0n, context.signal);
-          await scanFile(salvaged.file, context);
-          return { ...salvaged, revision, loss: { ...salvaged.loss, lostEnd } };
-        });
-        if (built === undefined) continue;
-        const isBetter = best === undefined || sizeOf(built.loss) + Number(best.revision - built.revision) < sizeOf(best.loss);
-        await (isBetter ? best : built)?.close();
-        if (isBetter) best = built;
-        if (sizeOf(best!.loss) === 0 && best!.loss.lostEnd === undefined) break;
-      }
-      if (best === undefined) return undefined;
-      if (
-        confirmed !== undefined &&
-        JSON.stringify([confirmed.holes, confirmed.doubtfulKeys]) !== JSON.stringify([best.loss.holes, best.loss.doubtfulKeys])
-      )
+      if (confirmed !== undefined && !isSameLoss(confirmed, best.loss))
         throw refused(
           `${options.path} has changed, and would lose other keys than were confirmed`,
           'run `etcd-warden recover --undo`, then start again',
         );
       const olderVersions = options.planned || best.loss.holes.length === 0 ? null : await this.#saveOlderVersions(best, withBases);
       if (bump !== undefined) await discardHistory(best.file, bump, context.signal);
-      return await this.#describe({ ...base, revision: String(best.revision), loss: { ...best.loss, olderVersions } }, best);
+      return await this.#describe({ base: 'salvage', revision: String(best.revision), loss: { ...best.loss, olderVersions } }, best);
+    } catch (error) {
+      await best.close();
+      throw error;
+    }
+  }
+
+  /** Each meta page has its own tree. @returns the salvage that loses the least; the caller closes it */
+  async #salvageBest(trees: readonly Bolt[]): Promise<Salvage | undefined> {
+    let best: Salvage | undefined;
+    try {
+      for (const tree of trees) {
+        const salvage = await this.#salvage(tree);
+        if (salvage === undefined) continue;
+        if (best === undefined || losesLess(salvage, best)) {
+          await best?.close();
+          best = salvage;
+        } else {
+          await salvage.close();
+        }
+        const isComplete = sizeOf(best.loss) === 0 && best.loss.lostEnd === undefined;
+        if (isComplete) break;
+      }
+      return best;
     } catch (error) {
       await best?.close();
       throw error;
     }
+  }
+
+  #salvage(tree: Bolt): Promise<Salvage | undefined> {
+    const { context } = this.#job;
+    return this.#build({ base: 'salvage' }, async (attempt) => {
+      const salvaged = await salvageTree(tree, attempt);
+      const revision = await withDatabase(salvaged.file, context.signal, async (_, { head }) => head.revision);
+      const lostEnd = await this.#findShortfall(salvaged, sizeOf(salvaged.loss) === 0);
+      if (sizeOf(salvaged.loss) > 0) await discardHistory(salvaged.file, 0n, context.signal);
+      await scanFile(salvaged.file, context);
+      return { ...salvaged, revision, loss: { ...salvaged.loss, lostEnd } };
+    });
   }
 
   async #saveOlderVersions({ file, loss, scratch }: Built<Salvaged>, withBases: WithBases): Promise<Loss['olderVersions']> {
