@@ -39,8 +39,12 @@ test('the complete raft log brings back every write', async () => {
 test('without the start of the log, only --salvage goes on, and it says what is lost', async () => {
   for (let number = 30; number < 42; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
   await victim.etcd.etcdctl(host, 'compact', '20', '--physical');
-  // The page of the newest revision is read by the first look at the disk, and the others only by the full read.
   await host.sh(`systemctl stop etcd; cp ${DATABASE} /root/intact.db`);
+  for (const bytes of [100, 8_192]) {
+    await host.sh(`head -c ${bytes} /root/intact.db >${DATABASE}`);
+    expect(await recover(host, [], { code: 10 })).toContain('no usable data was found');
+  }
+  // The first look at the disk reads the page of the newest revision, and only a sample of the others.
   for (const text of ['value-41-', 'value-14-']) {
     await host.sh(`cat /root/intact.db >${DATABASE}`);
     await damage(text);

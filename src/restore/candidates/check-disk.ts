@@ -1,4 +1,5 @@
 /** Reads all of a disk on this host, and reconstructs its data if the database is damaged. The disk is only read. */
+import { Damage } from '../../boltdb/errors.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, WardenError } from '../../errors.ts';
 import { provesDamage } from '../../verify/verify.ts';
@@ -17,7 +18,7 @@ export function isUnreadable({ disk, unfit, clusterId }: DataSource): boolean {
 interface CheckedDisk {
   /** The facts of the reconstructed data, or the source with the reason why it is unfit. */
   readonly source: DataSource;
-  /** Set if it is unfit because its data is damaged. */
+  /** Set if its database can be opened, but is damaged. */
   readonly damage?: ErrorCode | undefined;
 }
 
@@ -35,10 +36,16 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
     const unfit = { ...source, doubts: [reasonOf(error)], unfit: true } as const;
-    if (provesDamage(error.code)) return { source: unfit, damage: error.code };
+    if (provesDamage(error.code)) return { source: unfit, damage: cannotBeOpened(error) ? undefined : error.code };
     if (error.code !== 'refused' && error.code !== 'disk-failed') throw error;
     return { source: source.unfit === true ? source : unfit };
   }
+}
+
+/** Such a file counts as no data, for which `recover` has its own exit code. */
+function cannotBeOpened({ code, cause }: WardenError): boolean {
+  const isTruncated = cause instanceof Damage && cause.finding.page === undefined;
+  return code === 'not-bolt' || isTruncated;
 }
 
 /** Keeps the hint, because the error is not thrown. */
