@@ -62,7 +62,7 @@ sidecar:
   name: etcd
   # Number of etcd members. It cannot be changed later.
   replicas: 3
-  # The etcd image.
+  # The etcd image. Its probes need /livez and /readyz: etcd 3.4.29, 3.5.11 or newer.
   image: gcr.io/etcd-development/etcd:v3.6.16
   # Size of each member's volume.
   storage: 10Gi
