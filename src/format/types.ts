@@ -281,7 +281,7 @@ export interface Succession {
   readonly time: string;
   readonly host: string;
   readonly source: {
-    /** `survivor`, `data-dir`, `changes`, `backup` or `file`. Readers accept other kinds. */
+    /** `disk`, `changes`, `backup` or `file`. Readers accept other kinds. */
     readonly kind: string;
     /** The last revision of the predecessor that the successor has. */
     readonly revision: string;
