@@ -37,6 +37,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   connects?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Maintenance flags override the configuration file. */
   readonly maintenanceFlags?: true;
+  /** `--endpoints` overrides the file that `--config` names. */
+  readonly endpointsFlag?: true;
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
   readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */

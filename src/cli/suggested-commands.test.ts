@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { completeCommand } from '../doctor/advice/commands.ts';
+import { configFlagsOf } from '../doctor/rolling/config-flags.ts';
 import { flagsOf, withFlags, type CurrentCommand } from './suggested-commands.ts';
 import { COMMANDS } from './commands.ts';
 
@@ -71,4 +73,38 @@ test('each command gets only the etcd and store flags that it uses', async () =>
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
     expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);
   }
+});
+
+describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the configuration file %s', (file) => {
+  const prod = { name: 'prod', endpoints: ['https://a:2379'], tls: { caFile: '/ca.crt' }, backup: { stores: ['disk'] } };
+  const stores = { disk: { name: 'disk', type: 'local', path: '/backups' } };
+  const configOf = (cluster = prod) => ({ file, clusters: { prod: cluster }, stores }) as unknown as CurrentCommand['config'];
+  const inCommandAndDaemon = (line: string, config = configOf()) =>
+    [flagsOf({ ...FILELESS, options: {}, config }), configFlagsOf(config, config.clusters['prod']!)].map((flagsFor) =>
+      completeCommand(line, flagsFor),
+    );
+
+  test.each([
+    ['etcd-warden copy --missing --to s3', `--config ${file}`],
+    ['etcd-warden backup --endpoints https://b:2379', `--config ${file}`],
+    ['etcd-warden doctor --endpoints https://b:2379', '--cluster prod --from /backups --cacert /ca.crt'],
+  ])('`%s` keeps the stores and certificates', (line, added) => {
+    const completed = `${line} ${added}`;
+    expect(inCommandAndDaemon(line)).toEqual([completed, completed]);
+    expect(inCommandAndDaemon(completed)).toEqual([completed, completed]);
+  });
+
+  test('a backup of a cluster without stores keeps the connection', () => {
+    const completed = `etcd-warden backup --to /mnt --config ${file}`;
+    expect(inCommandAndDaemon('etcd-warden backup --to /mnt', configOf({ ...prod, backup: { stores: [] } }))).toEqual([
+      completed,
+      completed,
+    ]);
+  });
+
+  test('the endpoints of a backup are passed on only to a backup', () => {
+    const flagsFor = flagsOf({ ...FILELESS, options: { config: file, endpoints: 'https://b:2379' }, config: configOf() });
+    expect(flagsFor('backup')).toEqual(['--config', file, '--endpoints', 'https://b:2379']);
+    expect(flagsFor('doctor')).toEqual(['--config', file]);
+  });
 });

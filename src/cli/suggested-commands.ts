@@ -6,6 +6,7 @@ import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { flagOptions } from '../config/options/flags.ts';
 import type { Config } from '../config/types.ts';
 import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
+import { configFlagsOf, missesDefaultFile, refusesFile } from '../doctor/rolling/config-flags.ts';
 import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
 import { quote } from '../util/quote.ts';
 import { flagOf } from './options.ts';
@@ -53,16 +54,21 @@ export function flagsOf({ options, config, cluster, directory }: CurrentCommand)
     givenFlags(own, scope, names, { directory, stores });
   const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
   const selected = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
-  return (commandName) => {
+  return (commandName, present = []) => {
     if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
     if (commandName === ETCDCTL_AS_ROOT) return selected === undefined ? [] : etcdctlFlags({ ...selected, user: 'root' });
+    if (file !== undefined && selected !== undefined && refusesFile(commandName, present))
+      return configFlagsOf(config, selected)(commandName, present);
+    const addsDefaultFile = file === DEFAULT_FILE && options['config'] === undefined && missesDefaultFile(commandName, present, selected);
+    const connectionFlags = ETCD_CONNECTION_FLAGS.filter((name) => file === undefined || !refusesFile(commandName, [`--${name}`]));
     const usesStores = !ETCD_ONLY.has(commandName);
     const usesEtcd = !STORES_ONLY.includes(commandName);
     return [
       ...(commandName === 'recover' && 'statefulset' in options ? STATEFULSET_FLAGS.flatMap(valueOf) : []),
+      ...(addsDefaultFile ? ['--config', file] : []),
       ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
       ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
-      ...(usesEtcd ? given('cluster', ETCD_CONNECTION_FLAGS) : []),
+      ...(usesEtcd ? given('cluster', connectionFlags) : []),
     ];
   };
 }

@@ -39,6 +39,7 @@ function loadInputOf({ definition, options, env, isDaemon, skipsConfig }: Comman
     copy: definition.name === 'copy',
     followsSchedule: isDaemon && options['once'] !== true,
     maintenanceFlags: definition.maintenanceFlags === true,
+    endpointsFlag: definition.endpointsFlag === true,
     ...(definition.uses !== undefined && { uses: definition.uses }),
   };
   if (!skipsConfig) return { ...needs, flags: withoutOwnFlags(definition, options), env };

@@ -34,6 +34,8 @@ export interface LoadInput {
   readonly copy?: boolean;
   /** Accept the flags of {@link MAINTENANCE_FLAGS} with a configuration file. */
   readonly maintenanceFlags?: boolean;
+  /** Accept `--endpoints` with a file that `--config` names. */
+  readonly endpointsFlag?: boolean;
   /** Set for the daemon, which follows the default schedule also without a configuration file. */
   readonly followsSchedule?: boolean;
   /** Default: all. */
@@ -141,10 +143,17 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 }
 
+function overridableOptionsOf({ maintenanceFlags, endpointsFlag, flags }: LoadInput): readonly Option[] {
+  if (maintenanceFlags === true) return MAINTENANCE_FLAGS;
+  // The password of a file that only the environment selects must not go to other endpoints.
+  const isFileNamed = flags?.['config'] !== undefined;
+  return endpointsFlag === true && isFileNamed ? OPTIONS.cluster.filter(({ path }) => path === 'endpoints') : [];
+}
+
 function createContext(input: LoadInput): LoadContext {
   return {
     flags: input.flags ?? {},
-    overridableOptions: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
+    overridableOptions: overridableOptionsOf(input),
     env: input.env ?? process.env,
     cwd: input.cwd ?? process.cwd(),
     files: input.files ?? realFiles,

@@ -24,7 +24,7 @@ etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/et
 
 Flags override environment variables, environment variables override the file, and the file overrides defaults. The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
 
-With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags.
+With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags. \`backup --config FILE\` also accepts \`--endpoints\`, to back up old members that return after a recovery.
 
 \`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. Without a file, a single word is a directory. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
 

@@ -2,8 +2,11 @@
 import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 
-/** @returns the flags for this command, as command-line arguments */
-export type FlagsFor = (commandName: string) => readonly string[];
+/**
+ * @param present the flags that the command has already
+ * @returns the flags for this command, as command-line arguments
+ */
+export type FlagsFor = (commandName: string, present?: readonly string[]) => readonly string[];
 
 /** These commands read no store. */
 export const ETCD_ONLY: ReadonlySet<string> = new Set(['maintain', 'compact', 'defrag', 'disarm', 'member']);
@@ -31,9 +34,10 @@ export function withStoreDirection(commandName: string, flags: readonly string[]
 export function completeCommand(line: string, flagsFor: FlagsFor): string {
   const commandName = /^etcd-warden ([a-z][a-z-]*)/.exec(line)?.[1];
   if (commandName === undefined || SELF_CONTAINED.test(line)) return line;
-  const present = new Set((line.match(/(?<=\s)--[a-z0-9-]+/g) ?? []).map((flag) => FLAG_ALIASES[flag] ?? flag));
+  const written = line.match(/(?<=\s)--[a-z0-9-]+/g) ?? [];
+  const present = new Set(written.map((flag) => FLAG_ALIASES[flag] ?? flag));
   let isMissing = true;
-  const missing = flagsFor(NO_STORE.test(line) ? 'member' : ALSO_ETCD.test(line) ? 'status' : commandName).filter((arg) => {
+  const missing = flagsFor(NO_STORE.test(line) ? 'member' : ALSO_ETCD.test(line) ? 'status' : commandName, written).filter((arg) => {
     // A value follows its flag.
     if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg);
     return isMissing;

@@ -1,13 +1,12 @@
 /** Builds command lines that connect to the cluster in the same way as the doctor run did. */
-import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { command, hostOf } from '../../restore-plan/shell.ts';
 import { memberLocation } from '../../step.ts';
-import { completeCommand, ETCD_ONLY } from '../advice/commands.ts';
+import { completeCommand } from '../advice/commands.ts';
 import type { CheckContext } from '../types.ts';
-import { storeFlags } from './store-flags.ts';
+import { configFlagsOf } from './config-flags.ts';
 
 export interface CommandTarget extends Pick<CheckContext, 'cluster'> {
   readonly context: Pick<CheckContext['context'], 'config' | 'flagsFor'>;
@@ -40,15 +39,7 @@ export function commandBuildersOf(target: CommandTarget): CommandBuilders {
 }
 
 function withConnectionFlags({ cluster, context: { config, flagsFor } }: CommandTarget, line: string): string {
-  const { file, clusters, stores } = config;
-  const own = (commandName: string): readonly string[] =>
-    file === undefined
-      ? [
-          ...(ETCD_ONLY.has(commandName) ? [] : storeFlags(cluster.backup.stores.flatMap((name) => stores[name] ?? []))),
-          ...accessFlags(cluster),
-        ]
-      : [...(file === DEFAULT_FILE ? [] : ['--config', file]), ...(Object.keys(clusters).length > 1 ? ['--cluster', cluster.name] : [])];
-  return completeCommand(line, flagsFor ?? own);
+  return completeCommand(line, flagsFor ?? configFlagsOf(config, cluster));
 }
 
 /** @param endpoint defaults to all configured endpoints */
@@ -58,25 +49,6 @@ export function etcdctlCommand(
   ...args: readonly string[]
 ): string {
   return etcdctl({ ...cluster, endpoints: endpoint === undefined ? cluster.endpoints : [endpoint] }, ...args);
-}
-
-function accessFlags({ endpoints, tls, user, password }: CommandTarget['cluster']): string[] {
-  const passwordFile = password?.file;
-  return [
-    '--endpoints',
-    endpoints.join(','),
-    ...optionalFlag('--cacert', tls.caFile),
-    ...optionalFlag('--cert', tls.certFile),
-    ...optionalFlag('--key', tls.keyFile),
-    ...optionalFlag('--tls-server-name', tls.serverName),
-    ...(tls.insecureSkipVerify ? ['--insecure-skip-tls-verify'] : []),
-    ...optionalFlag('--user', user),
-    ...optionalFlag('--password-file', passwordFile),
-  ];
-}
-
-function optionalFlag(flag: string, value: string | undefined): string[] {
-  return value === undefined ? [] : [flag, value];
 }
 
 /** Returns the host of a member, such as `m2 (10.0.0.2)`. */

@@ -78,6 +78,28 @@ async function bringBack(members: readonly Member[]): Promise<void> {
   await Promise.all(members.map((member) => member.waitHealthy()));
 }
 
+test.concurrent('with a configuration file, the printed command saves the old members to the configured store', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2, m3] = cluster.members as [Member, Member, Member];
+  const { predecessor, store, directory } = await recoverOnFirst(cluster, [m2, m3]);
+  await bringBack([m2, m3]);
+  await cluster.etcdctl(['put', 'late', 'write'], { endpoints: [m2.endpoint] });
+  const file = join(directory, 'warden.yaml');
+  const stores = { disk: { type: 'local', path: store } };
+  writeFileSync(file, JSON.stringify({ stateDir: join(directory, 'state'), stores, clusters: { default: { endpoints: [m1.endpoint] } } }));
+
+  const { steps } = (await runInProcess(['status', '--config', file, '--json'])).json<Report>();
+  const [, ...args] = steps[0]!.commands[0]!.split(' ');
+  const saved = await runInProcess([...args, '--json']);
+  expect(saved).toMatchObject({ code: 0 });
+  const { id } = saved.json<{ id: string }>();
+  expect((await runInProcess(['show', id, '--config', file, '--json'])).json()).toMatchObject({ clusterId: predecessor });
+  expect((await runInProcess(['get', id, 'late', '--config', file])).stdout).toContain('write');
+
+  const unnamed = await runInProcess(['backup', '--endpoints', m2.endpoint], { env: { ETCD_WARDEN_CONFIG: file } });
+  expect(unnamed).toMatchObject({ code: 2, stderr: expect.stringContaining('no --endpoints with a configuration file') });
+});
+
 test.concurrent('old members that return are told to join, on both sides, and their backups do not count', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const [m1, m2, m3] = cluster.members as [Member, Member, Member];

@@ -59,6 +59,7 @@ export const definition = defineCommand({
     ...RETENTION_FLAGS,
   ],
   uses: ['etcd', 'stores'],
+  endpointsFlag: true,
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   async run(invocation) {

@@ -17,7 +17,7 @@ export const definition = defineCommand({
     'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
   examples: [
-    ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
+    ['etcd-warden copy --missing --to s3 --config /etc/etcd-warden/config.yaml', 'every backup that the store named s3 lacks'],
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
   ],
   options: [['--missing', 'copy every backup that the destination lacks']],
@@ -30,7 +30,7 @@ export const definition = defineCommand({
     if ((id === undefined) === (options.missing !== true))
       throw usageError(
         'specify either a backup ID or --missing',
-        'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
+        'for example: etcd-warden copy latest --from STORE --to STORE, or: etcd-warden copy --missing',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
       const [
