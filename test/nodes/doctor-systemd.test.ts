@@ -169,8 +169,10 @@ const BREAKAGES: readonly Breakage[] = [
       mv ${DATA} /var/data; mkdir ${DATA}; mount -t tmpfs -o size=200m tmpfs ${DATA}; cp -a /var/data/. ${DATA}; rm -r /var/data
       cat /dev/zero >${DATA}/junk || true`),
       );
-      // etcd runs until its database has to grow.
-      for (let key = 0; key < 10; key++) await victim.etcd.etcdctl(m2, 'put', `/large/${key}`, 'x'.repeat(50_000));
+      // etcd runs until it needs a new block. Its files may have room for megabytes, and it may delete old ones.
+      const fillAndCheck = `cat /dev/zero >>${DATA}/junk || systemctl is-active etcd`;
+      for (let key = 0; key < 250 && (await m1.succeeds(fillAndCheck)); key++)
+        await victim.etcd.etcdctl(m2, 'put', `/large/${key}`, 'x'.repeat(100_000));
       await m1.sh(UNTIL_EXITED);
     },
     manual: [/free up space/, `systemctl stop etcd; rm ${DATA}/junk; cp -a ${DATA} /var/data; umount ${DATA}; mv -T /var/data ${DATA}`],
