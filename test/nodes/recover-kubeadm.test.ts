@@ -1,7 +1,7 @@
 /** No command names an endpoint or a certificate, and no host has a configuration file. Each test continues the one before. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
-import { partition } from '../support/nodes/host.ts';
+import { dropPort, partition, reopenPort } from '../support/nodes/host.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
 import { recover, recoverWithPrompt, startWriter, untilWaiting, warden } from '../support/nodes/recovery.ts';
@@ -118,15 +118,15 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
 
   test('of two survivors among five, the one with the older log sends the operator to the other', async () => {
     const lost = [n3, await cluster.addNode(4, 'control-plane'), await cluster.addNode(5, 'control-plane')];
-    await partition([n1], [n2, ...lost]);
+    await partition([n1], lost);
+    // If n2 was the leader, its queued raft messages could bring n1 up to date as soon as this port opens.
+    await dropPort(n1, 2380);
     await until(() => n2.succeeds(`${kubectlOn(n2)} create configmap only-on-n2`), 'n2 accepted no write', WAIT);
     await Promise.all(lost.map((node) => node.powerOff()));
     await until(async () => (await warden(n2, ['status'])).output.includes('NO QUORUM'), 'n2 kept its leader', WAIT);
-    await (
-      await partition([n1], [n2])
-    )();
     const flags = ['--lost', 'n3,n4,n5'];
     expect(await recover(n1, flags, { code: 14 })).toContain(`recover\` on n2 (${n2.address})`);
+    await reopenPort(n1, 2380);
     const recovered = recover(n2, [...flags, '--json'], { code: 3 });
     await untilWaiting(n2);
     await Promise.all([recovered, joinAll([n1], n2)]);
