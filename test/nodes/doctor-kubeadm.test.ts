@@ -4,7 +4,6 @@ import { type Breakage, breakAndFollow } from '../support/advice/on-nodes.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { useCluster } from '../support/nodes/shared.ts';
 import { HOME } from '../support/nodes/shell.ts';
-import { until } from '../support/processes.ts';
 
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';
 const PID = `$(grep -lsax etcd /proc/[0-9]*/comm | cut -d/ -f3)`;
@@ -38,14 +37,7 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'has a damaged database',
     code: 'database-damaged',
     says: /database|bbolt/,
-    async make() {
-      const [broken, other] = cluster.nodes;
-      const damage = 'dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=4 conv=notrunc';
-      await broken.sh(`systemctl stop kubelet; ${KILL}; ${damage}; systemctl start kubelet`);
-      // The member may have been the leader. `recover` refuses if the quorum returns while it plans.
-      const read = `kubectl --server=https://${other.address}:6443 --request-timeout=10s get namespace default`;
-      await until(() => other.succeeds(read), 'the others have no quorum', { timeoutMs: 120_000 });
-    },
+    make: `systemctl stop kubelet; ${KILL}; dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=4 conv=notrunc; systemctl start kubelet`,
     isGone: true,
   },
 ];
