@@ -13,7 +13,7 @@ import { openBase } from '../restore/prepare/open-member.ts';
 import type { Sighting } from '../succession/sightings.ts';
 import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
-import { othersOf } from './decide/members.ts';
+import { hasMemberId, othersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
@@ -50,11 +50,17 @@ interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
   readonly successions: readonly Succession[];
 }
 
-export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
+/** @param peers further members to probe, which only a reconstructed database has named */
+export async function readSituation(
+  member: LocalMember,
+  recorded: Recorded,
+  context: RecoverContext,
+  peers: readonly ListedMember[] = [],
+): Promise<Situation> {
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
   const evidence = await readEvidence(member, probe, context);
-  const cluster = await identifyCluster(evidence, recorded, probe);
+  const cluster = await identifyCluster(evidence, recorded, probe, peers);
   const { current, sightings } = cluster;
   const revisions = revisionsOf(evidence, cluster);
   const stored = await probeStoredCluster(evidence, { ...cluster, revision: revisions.highest }, probe, context);
@@ -84,6 +90,17 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
   };
 }
 
+/**
+ * Returns the running members of this host's cluster that only the source lists. On the first node of kubeadm,
+ * `initial-cluster` names no other member, so a damaged database hides them all.
+ */
+export function overlookedPeersOf({ current }: Situation, origin: OldCluster): ListedMember[] {
+  const isOwnCluster = current.clusterId !== undefined && origin.clusterId === current.clusterId;
+  if (!isOwnCluster || current.members.some(hasMemberId)) return [];
+  const responding = origin.members.filter(({ state }) => state === 'responds');
+  return responding.map(({ id, name, peerUrls, clientUrls, learner }) => ({ id: BigInt(`0x${id}`), name, peerUrls, clientUrls, learner }));
+}
+
 async function readEvidence(member: LocalMember, probe: AddressProbe, context: RecoverContext): Promise<Evidence> {
   const { signal, inputs } = context;
   const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
@@ -101,9 +118,14 @@ async function readEvidence(member: LocalMember, probe: AddressProbe, context: R
 }
 
 /** Finds the cluster of this host. Running members know it best, then the disk, then the newest backup. */
-async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: AddressProbe): Promise<IdentifiedCluster> {
+async function identifyCluster(
+  evidence: Evidence,
+  recorded: Recorded,
+  probe: AddressProbe,
+  peers: readonly ListedMember[],
+): Promise<IdentifiedCluster> {
   const { member, newestBackup, membersInBackup, configuredMembers } = evidence;
-  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers]);
+  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers, ...peers]);
   const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
   const responding = await fetchClusters(await probe.withoutDuplicatesOfSelf(seen), probe);
   const running = chooseCluster(member, responding, { probe, successions });
