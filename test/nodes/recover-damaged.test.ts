@@ -7,6 +7,7 @@ import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const DATABASE = '/var/lib/etcd/default/member/snap/db';
+const INTACT_COPY = '/var/tmp/intact.db';
 /** The cluster works, but has no backup. */
 const WITHOUT_BACKUP = { code: 3 };
 
@@ -39,14 +40,14 @@ test('the complete raft log brings back every write', async () => {
 test('without the start of the log, only --salvage goes on, and it says what is lost', async () => {
   for (let number = 30; number < 42; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
   await victim.etcd.etcdctl(host, 'compact', '20', '--physical');
-  await host.sh(`systemctl stop etcd; cp ${DATABASE} /root/intact.db`);
+  await host.sh(`systemctl stop etcd; cp ${DATABASE} ${INTACT_COPY}`);
   for (const bytes of [100, 8_192]) {
-    await host.sh(`head -c ${bytes} /root/intact.db >${DATABASE}`);
+    await host.sh(`head -c ${bytes} ${INTACT_COPY} >${DATABASE}`);
     expect(await recover(host, [], { code: 10 })).toContain('no usable data was found');
   }
   // The first look at the disk reads the page of the newest revision, and only a sample of the others.
   for (const text of ['value-41-', 'value-14-']) {
-    await host.sh(`cat /root/intact.db >${DATABASE}`);
+    await host.sh(`cat ${INTACT_COPY} >${DATABASE}`);
     await damage(text);
     expect(await recover(host, [], { code: 13 })).toContain('--salvage');
   }
