@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { completeCommand } from '../doctor/advice/commands.ts';
-import { configFlagsOf } from '../doctor/rolling/config-flags.ts';
+import { configFlagsOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
 import { flagsOf, withFlags, type CurrentCommand } from './suggested-commands.ts';
 import { COMMANDS } from './commands.ts';
 
@@ -72,6 +72,13 @@ test('each command gets only the etcd and store flags that it uses', async () =>
     if (uses === undefined || ['restore', 'recover', 'changes'].includes(name)) continue;
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
     expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);
+  }
+});
+
+test('only the commands that accept --endpoints with a file are printed with both', async () => {
+  for (const { name, load } of COMMANDS) {
+    const { endpointsFlag = false } = (await load()).definition;
+    expect([name, takesEndpointsWithFile(name)]).toEqual([name, endpointsFlag]);
   }
 });
 

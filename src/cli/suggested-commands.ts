@@ -2,11 +2,10 @@
  * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
-import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { flagOptions } from '../config/options/flags.ts';
-import type { Config } from '../config/types.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
 import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
-import { configFlagsOf, missesDefaultFile, refusesFile } from '../doctor/rolling/config-flags.ts';
+import { configFlagsOf, type FileUse, fileUseOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
 import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
 import { quote } from '../util/quote.ts';
 import { flagOf } from './options.ts';
@@ -37,40 +36,58 @@ export interface CurrentCommand {
   readonly directory: string;
 }
 
-export function flagsOf({ options, config, cluster, directory }: CurrentCommand): FlagsFor {
-  const { file, clusters } = config;
+export function flagsOf(current: CurrentCommand): FlagsFor {
+  const { config } = current;
+  const selected = selectedClusterOf(current);
+  return (commandName, present = []) => {
+    if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
+    if (commandName === ETCDCTL_AS_ROOT) return selected === undefined ? [] : etcdctlFlags({ ...selected, user: 'root' });
+
+    const fileUse = fileUseOf(config.file, selected, commandName, present);
+    if (fileUse === 'refused' && selected !== undefined) return configFlagsOf(config, selected)(commandName, present);
+    const options = withSelection(current, fileUse);
+    return repeatedFlags({ ...current, options }, commandName);
+  };
+}
+
+function selectedClusterOf({ config: { clusters }, cluster }: CurrentCommand): ClusterConfig | undefined {
+  if (cluster !== undefined) return clusters[cluster];
+  const all = Object.values(clusters);
+  return all.length === 1 ? all[0] : undefined;
+}
+
+/** Another shell may lack the environment variable that selected the file or the cluster, so both become options. */
+function withSelection({ options, config, cluster }: CurrentCommand, fileUse: FileUse): CurrentCommand['options'] {
+  if (fileUse === 'none') return options;
+  const completed = { ...options };
+  if (fileUse !== 'implied') completed['config'] = config.file;
+  const hasSeveralClusters = Object.keys(config.clusters).length > 1;
+  if (cluster !== undefined && hasSeveralClusters) completed['cluster'] = cluster;
+  return completed;
+}
+
+/** Returns those flags of the current command that the suggested one needs too. */
+function repeatedFlags({ options, config, directory }: CurrentCommand, commandName: string): string[] {
   const stores = Object.values(config.stores).map((store) => ({
     name: store.name,
     kind: store.type,
     location: store.type === 'local' ? store.path : '',
   }));
-  // Another shell may lack the environment variable that selected the file or the cluster.
-  const own = {
-    ...options,
-    ...(file === undefined || file === DEFAULT_FILE ? {} : { config: file }),
-    ...(file !== undefined && cluster !== undefined && Object.keys(clusters).length > 1 ? { cluster } : {}),
-  };
-  const given = (scope: 'call' | 'store' | 'cluster', names?: readonly string[]): string[] =>
-    givenFlags(own, scope, names, { directory, stores });
+  const given = (scope: 'call' | 'store' | 'cluster', names: readonly string[]): string[] =>
+    givenFlags(options, scope, names, { directory, stores });
   const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
-  const selected = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
-  return (commandName, present = []) => {
-    if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
-    if (commandName === ETCDCTL_AS_ROOT) return selected === undefined ? [] : etcdctlFlags({ ...selected, user: 'root' });
-    if (file !== undefined && selected !== undefined && refusesFile(commandName, present))
-      return configFlagsOf(config, selected)(commandName, present);
-    const addsDefaultFile = file === DEFAULT_FILE && options['config'] === undefined && missesDefaultFile(commandName, present, selected);
-    const connectionFlags = ETCD_CONNECTION_FLAGS.filter((name) => file === undefined || !refusesFile(commandName, [`--${name}`]));
-    const usesStores = !ETCD_ONLY.has(commandName);
-    const usesEtcd = !STORES_ONLY.includes(commandName);
-    return [
-      ...(commandName === 'recover' && 'statefulset' in options ? STATEFULSET_FLAGS.flatMap(valueOf) : []),
-      ...(addsDefaultFile ? ['--config', file] : []),
-      ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
-      ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
-      ...(usesEtcd ? given('cluster', connectionFlags) : []),
-    ];
-  };
+
+  const usesStatefulSet = commandName === 'recover' && 'statefulset' in options;
+  const usesStores = !ETCD_ONLY.has(commandName);
+  const usesEtcd = !STORES_ONLY.includes(commandName);
+  const takesEndpoints = config.file === undefined || takesEndpointsWithFile(commandName);
+  const connectionFlags = ETCD_CONNECTION_FLAGS.filter((name) => name !== 'endpoints' || takesEndpoints);
+  return [
+    ...(usesStatefulSet ? STATEFULSET_FLAGS.flatMap(valueOf) : []),
+    ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
+    ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
+    ...(usesEtcd ? given('cluster', connectionFlags) : []),
+  ];
 }
 
 /** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */

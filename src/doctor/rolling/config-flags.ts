@@ -11,21 +11,36 @@ export function configFlagsOf({ file, clusters, stores }: Pick<Config, 'file' | 
   };
   return (commandName, present = []) => {
     if (file === undefined) return withoutFile(commandName);
-    if (refusesFile(commandName, present)) return ['--cluster', cluster.name, ...withoutFile(commandName)];
-    const namesFile = file !== DEFAULT_FILE || missesDefaultFile(commandName, present, cluster);
+    const fileUse = fileUseOf(file, cluster, commandName, present);
+    if (fileUse === 'refused') return ['--cluster', cluster.name, ...withoutFile(commandName)];
     const namesCluster = Object.keys(clusters).length > 1;
-    return [...(namesFile ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];
+    return [...(fileUse === 'named' ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];
   };
 }
 
-/** Only `backup` accepts `--endpoints` together with a file. */
-export function refusesFile(commandName: string, present: readonly string[]): boolean {
-  return present.includes('--endpoints') && commandName !== 'backup';
+/** How a printed command gets the configuration file. `implied` means by default, and `named` with `--config`. */
+export type FileUse = 'none' | 'implied' | 'named' | 'refused';
+
+/** @param present the flags that the command already has */
+export function fileUseOf(
+  file: string | undefined,
+  cluster: ClusterConfig | undefined,
+  commandName: string,
+  present: readonly string[],
+): FileUse {
+  if (file === undefined) return 'none';
+  if (present.includes('--endpoints')) return takesEndpointsWithFile(commandName) ? 'named' : 'refused';
+  if (file !== DEFAULT_FILE) return 'named';
+  return missesDefaultFile(commandName, present, cluster) ? 'named' : 'implied';
+}
+
+/** These are the commands with `endpointsFlag`, whose definitions this layer cannot import. */
+export function takesEndpointsWithFile(commandName: string): boolean {
+  return commandName === 'backup';
 }
 
 /** Whether a command needs the default file, and has a flag with which that file is not read. */
-export function missesDefaultFile(commandName: string, present: readonly string[], cluster: ClusterConfig | undefined): boolean {
-  if (present.includes('--endpoints')) return true;
+function missesDefaultFile(commandName: string, present: readonly string[], cluster: ClusterConfig | undefined): boolean {
   // The sources of such a copy are the configured stores.
   if (commandName === 'copy') return present.includes('--to') && !present.includes('--from');
   const namesStore = present.includes('--to') || present.includes('--from');
