@@ -86,6 +86,11 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
     expect(evaluate([{ ...peer(1, THREE.clusterId), started: started.slice(0, 1) }]).refusal).toBeUndefined();
   });
 
+  test('a cluster that the store has accepted is not called the source of the data', () => {
+    const { notes } = evaluateRunningMembers(THREE, ['m3'], { peers: [], endpoints: [endpoint(9, OTHER)], ownUrls: [] }, ['def', 'abc']);
+    expect(notes).toEqual([expect.stringContaining('cluster abc, which this data or a backup in its store comes from')]);
+  });
+
   test('an unknown process and a different cluster get notes', () => {
     expect(evaluate([peer(2)], [endpoint(9, OTHER)])).toEqual({
       foreign: ['http://10.0.0.9:2379'],

@@ -104,7 +104,7 @@ describe('the lineage of a backup', () => {
   test('a CLI backup refuses a different cluster ID, with a hint', async () => {
     const catalog = await catalogOfOne();
     expect(() => assignLineage(catalog, view([status({ clusterId: 5n })]), baseRequest, random)).toThrow(
-      expect.objectContaining({ code: 'refused', hint: expect.stringMatching(/--accept-cluster.*a name of its own/) }),
+      expect.objectContaining({ code: 'refused', hint: expect.stringMatching(/--accept-cluster.*a name of its own.*configuration file/) }),
     );
   });
 

@@ -117,7 +117,7 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
   }
   if (request.onNewGeneration === 'refuse' && !request.acceptCluster) {
     throw new WardenError('refused', `cluster ${request.cluster} does not match its earlier backups: ${reason}`, {
-      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct --endpoints, or give it a name of its own (--cluster)',
+      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under `clusters` if you use a configuration file',
     });
   }
   return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };
