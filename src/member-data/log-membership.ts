@@ -20,10 +20,11 @@ const [REMOVE_NODE, UPDATE_NODE, ADD_LEARNER] = [1n, 2n, 3n];
 const [VERSION_SET, ATTRIBUTES_SET] = [1300, 1301];
 const V2 = { method: 2, path: 3, value: 4 } as const;
 
-interface MemberJson {
+export interface MemberJson {
   readonly name?: string;
   readonly peerURLs?: readonly string[];
   readonly clientURLs?: readonly string[];
+  readonly isLearner?: boolean;
   readonly isPromote?: boolean;
 }
 

@@ -1,7 +1,6 @@
 /** Gathers the facts that the decision requests, until it has a plan. Changes nothing. */
 import { diagnoseHost } from '../doctor/host/diagnose.ts';
 import { hex } from '../etcd/ids.ts';
-import type { ListedMember } from '../etcd/types.ts';
 import { inspectDataDir } from '../local-data/data-dir.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
@@ -25,7 +24,7 @@ import { newJournal, type SavedJournal } from './journal.ts';
 import { AddressProbe, type Recorded } from './old-cluster.ts';
 import type { RebuildRequest } from './rebuild.ts';
 import { healthOf, openLocalReplace, type Replacement } from './repair.ts';
-import { overlookedPeersOf, readSituation, type Situation } from './situation.ts';
+import { readSituation, type Situation } from './situation.ts';
 import { newestBackupIn } from './source.ts';
 import { storedSuccessions } from './succession.ts';
 import { observeSuccessor, withdrawnOf } from './undo.ts';
@@ -55,8 +54,6 @@ export interface PlanRequest {
   /** Undefined with `--join` and `--undo`. */
   readonly rebuild: RebuildRequest | undefined;
   readonly degraded: boolean;
-  /** Running members that an earlier pass has found only through its source. */
-  readonly peers?: readonly ListedMember[];
   /** In a helper pod: what only Kubernetes knows. */
   readonly fromCluster?: Pick<GatheredFacts, 'diagnosis'> & { readonly refine: (situation: Situation) => Promise<Situation> };
 }
@@ -96,10 +93,6 @@ export async function planRun(
       isRepair = decision.action === 'repair';
       if (decision.action !== 'gather') return { plan: decision, readings };
       facts = { ...facts, [decision.fact]: await gatherers[decision.fact](facts) };
-      if (decision.fact !== 'source' || request.peers !== undefined) continue;
-      // Such members may have a quorum or newer data, so the decision starts again.
-      const peers = overlookedPeersOf(gathered(readings, 'situation'), gathered(readings, 'proposal').origin);
-      if (peers.length > 0) return await planRun({ ...request, peers }, context);
     }
   } finally {
     if (!isRepair) await readings.replacement?.task.close();
@@ -143,7 +136,7 @@ function gatherersOf(request: PlanRequest, readings: Readings, context: RecoverC
   let targetDeadlineMs: number | undefined;
   return {
     async situation() {
-      const found = await readSituation(request.member, recorded, context, request.peers);
+      const found = await readSituation(request.member, recorded, context);
       readings.probe = found.probe;
       readings.situation = (await request.fromCluster?.refine(found)) ?? found;
       return readings.situation;

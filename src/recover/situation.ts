@@ -8,12 +8,13 @@ import type { StoredMember } from '../mvcc/members.ts';
 import { valueOf } from '../platform/settings.ts';
 import { isEligible } from '../restore/choose-backup.ts';
 import { type DataDirectory, inspectDataDir } from '../member-data/inspect.ts';
+import { traceMembers } from '../member-data/member-traces.ts';
 import { parseInitialCluster } from '../restore-build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
 import type { Sighting } from '../succession/sightings.ts';
 import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
-import { hasMemberId, othersOf } from './decide/members.ts';
+import { othersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
@@ -44,23 +45,19 @@ interface Evidence extends Pick<Situation, 'member' | 'disk'> {
   /** Empty if the disk has reached that backup, which is then not read. */
   readonly membersInBackup: readonly ListedMember[];
   readonly configuredMembers: readonly ListedMember[];
+  /** What the other files on the disk name. Empty if its database lists the members. */
+  readonly tracedMembers: readonly ListedMember[];
 }
 
 interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
   readonly successions: readonly Succession[];
 }
 
-/** @param peers further members to probe, which only a reconstructed database has named */
-export async function readSituation(
-  member: LocalMember,
-  recorded: Recorded,
-  context: RecoverContext,
-  peers: readonly ListedMember[] = [],
-): Promise<Situation> {
+export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
   const evidence = await readEvidence(member, probe, context);
-  const cluster = await identifyCluster(evidence, recorded, probe, peers);
+  const cluster = await identifyCluster(evidence, recorded, probe);
   const { current, sightings } = cluster;
   const revisions = revisionsOf(evidence, cluster);
   const stored = await probeStoredCluster(evidence, { ...cluster, revision: revisions.highest }, probe, context);
@@ -90,17 +87,6 @@ export async function readSituation(
   };
 }
 
-/**
- * Returns the running members of this host's cluster that only the source lists. On the first node of kubeadm,
- * `initial-cluster` names no other member, so a damaged database hides them all.
- */
-export function overlookedPeersOf({ current }: Situation, origin: OldCluster): ListedMember[] {
-  const isOwnCluster = current.clusterId !== undefined && origin.clusterId === current.clusterId;
-  if (!isOwnCluster || current.members.some(hasMemberId)) return [];
-  const responding = origin.members.filter(({ state }) => state === 'responds');
-  return responding.map(({ id, name, peerUrls, clientUrls, learner }) => ({ id: BigInt(`0x${id}`), name, peerUrls, clientUrls, learner }));
-}
-
 async function readEvidence(member: LocalMember, probe: AddressProbe, context: RecoverContext): Promise<Evidence> {
   const { signal, inputs } = context;
   const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
@@ -108,24 +94,20 @@ async function readEvidence(member: LocalMember, probe: AddressProbe, context: R
   const membersOnDisk = (disk?.summary.members ?? []).map(listedFrom);
   const newestBackup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
   const needsBackup = newestBackup !== undefined && !hasReached(newestBackup, member.identity?.clusterId, estimatedRevisionOf(disk));
-  const [membersInBackup, configuredMembers] = await Promise.all([
+  const [membersInBackup, configuredMembers, traced] = await Promise.all([
     needsBackup ? readMembersOf(newestBackup, context) : [],
     readConfiguredPeers(member, signal),
+    membersOnDisk.length === 0 ? traceMembers(member, signal) : [],
     // Start these probes now, so that the dead hosts time out meanwhile.
     probe.probeMembers(membersOnDisk),
   ]);
-  return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers };
+  return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers, tracedMembers: traced.map(listedFrom) };
 }
 
 /** Finds the cluster of this host. Running members know it best, then the disk, then the newest backup. */
-async function identifyCluster(
-  evidence: Evidence,
-  recorded: Recorded,
-  probe: AddressProbe,
-  peers: readonly ListedMember[],
-): Promise<IdentifiedCluster> {
-  const { member, newestBackup, membersInBackup, configuredMembers } = evidence;
-  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers, ...peers]);
+async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: AddressProbe): Promise<IdentifiedCluster> {
+  const { member, newestBackup, membersInBackup, configuredMembers, tracedMembers } = evidence;
+  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers, ...tracedMembers]);
   const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
   const responding = await fetchClusters(await probe.withoutDuplicatesOfSelf(seen), probe);
   const running = chooseCluster(member, responding, { probe, successions });
@@ -141,10 +123,12 @@ function bestMemberList(
   running: RespondingCluster | undefined,
   evidence: Evidence,
 ): readonly ListedMember[] {
-  const { newestBackup, membersOnDisk, membersInBackup, configuredMembers } = evidence;
+  const { newestBackup, membersOnDisk, membersInBackup, configuredMembers, tracedMembers } = evidence;
   if (running !== undefined && running.members.length > 0) return running.members;
   if (membersOnDisk.length > 0) return membersOnDisk;
   if (clusterId === newestBackup?.manifest.clusterId && membersInBackup.length > 0) return membersInBackup;
+  // Both lists can be out of date, and a member too many is the safer error. Without IDs, the members of the source replace them.
+  if (tracedMembers.length > configuredMembers.length) return tracedMembers.map((traced) => ({ ...traced, id: 0n }));
   return configuredMembers;
 }
 

@@ -37,6 +37,7 @@ const BREAKAGES: readonly Breakage[] = [
     name: 'has a damaged database',
     code: 'database-damaged',
     says: /database|bbolt/,
+    advises: 'replace this member from the others',
     make: `systemctl stop kubelet; ${KILL}; dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=4 conv=notrunc; systemctl start kubelet`,
     isGone: true,
   },

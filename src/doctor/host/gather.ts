@@ -8,6 +8,8 @@ import { type DataPaths, inspectDataDir, walDirectoryOf } from '../../local-data
 import { type DatabaseFacts, readDatabaseFacts } from '../../local-data/database-facts.ts';
 import { findLockHolder } from '../../local-data/in-use.ts';
 import { isRoot } from '../../local-data/owner.ts';
+import { traceMembers } from '../../member-data/member-traces.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { listProcesses } from '../../platform/instances/processes.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
@@ -29,6 +31,8 @@ import type { DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
 /** Finding the member and deciding must fit into ten seconds too. */
 const GATHER_TIMEOUT_MS = 8_000;
 const DISK_TIMEOUT_MS = 4_000;
+/** Shorter, so that a long raft log does not look like a disk that hangs. */
+const TRACE_TIMEOUT_MS = 3_000;
 /** In a restart loop, a process exists for a moment. */
 const STAYS_UP_MS = 1_500;
 const CLOCK_TICK_MS = 10;
@@ -48,6 +52,7 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
       orAbort(work, signal).catch((error: unknown) => void gaps.push(`${what}: ${asError(error).message}`));
     const { platform, unit, next, effective } = instance;
     const database = attempt('the member list', effective.readAt && readDatabaseFacts(effective.readAt.dataDir, signal));
+    const members = database.then((found) => readMembers(effective.readAt, found, signal));
     const disk = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
     const observed = attempt('the process', observeProcess(instance, signal));
     const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
@@ -57,7 +62,7 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
       attempt('its settings and disk', next && readStartFacts({ ...instance, next }, new Date(), signal)),
       attempt(
         'its peers',
-        database.then((found) => probeOthers(instance, found?.members ?? [], options, signal)),
+        members.then((stored) => probeOthers(instance, stored, options, signal)),
       ),
       // The log comes last, so that it has the exit of a process that was just seen.
       attempt(
@@ -78,6 +83,18 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
   const asUser =
     unseen.length === 0 ? [] : [`this user cannot read the ${unseen.join(' or ')} of ${instance.label}: run \`doctor\` as root`];
   return { ...facts, gaps: isRoot() ? gaps : asUser };
+}
+
+/** @returns an empty list if the disk does not name them in time */
+async function readMembers(
+  paths: DataPaths | undefined,
+  database: DatabaseFacts | undefined,
+  signal: AbortSignal,
+): Promise<readonly StoredMember[]> {
+  if (database !== undefined && database.members.length > 0) return database.members;
+  if (paths === undefined) return [];
+  const trace = () => withTimeout(TRACE_TIMEOUT_MS, signal, (limited) => traceMembers(paths, limited));
+  return withDiskTimeout(paths.dataDir, trace, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => []);
 }
 
 async function observeProcess({ pid, effective }: EtcdInstance, signal: AbortSignal): Promise<Pick<HostFacts, 'process' | 'port'>> {

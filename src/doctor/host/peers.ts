@@ -50,7 +50,7 @@ export async function probeHttp(
   return port === 'open' ? response : port;
 }
 
-/** @param stored the member list in its database; without one, the settings count */
+/** @param stored the member list on its disk; without one, the settings count */
 export async function probeOthers(
   instance: EtcdInstance,
   stored: readonly StoredMember[],

@@ -13,6 +13,8 @@ export interface Breakage {
   readonly code: string;
   /** What the first line says. */
   readonly says: RegExp;
+  /** What the advice must contain. */
+  readonly advises?: string;
   /** A string is a script for the first host. */
   readonly make: string | (() => Promise<unknown>);
   /** What an operator does when a step with this title asks for it. Printed commands must do everything else. */
@@ -43,6 +45,7 @@ export async function breakAndFollow(breakage: Breakage, members: Members): Prom
   // This is the first line of the text.
   expect(first?.measured, stdout).toMatch(breakage.says);
   expect(code).toBe(15);
+  if (breakage.advises !== undefined) expect(stdout).toContain(breakage.advises);
   if (breakage.transcript !== undefined) await warden(host, ['doctor'], { transcript: breakage.transcript });
   await followUntilHealthy([breakage], members, 'status');
 }
