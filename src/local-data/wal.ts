@@ -33,6 +33,8 @@ export interface Flaw {
 export interface ReadFile {
   /** The final CRC, with which the next file starts. */
   readonly crc: number;
+  /** The offset after the last record, even if that is incomplete. */
+  readonly end: number;
   /** Why the rest of the file cannot be read. */
   readonly flaw: Flaw | undefined;
 }
@@ -54,8 +56,9 @@ export async function readLogFile(
   let window: Buffer = Buffer.alloc(0);
   let windowAt = 0;
   let at = 0;
+  let end = 0;
   let crc = before ?? 0;
-  const flawed = (kind: Flaw['kind'], reason: string): ReadFile => ({ crc, flaw: { kind, message: `${reason} at byte ${at}` } });
+  const flawed = (kind: Flaw['kind'], reason: string): ReadFile => ({ crc, end, flaw: { kind, message: `${reason} at byte ${at}` } });
   const buffered = (from: number, length: number): Buffer | undefined =>
     from + length > windowAt + window.length ? undefined : window.subarray(from - windowAt, from - windowAt + length);
   const load = async (from: number, length: number): Promise<Buffer> => {
@@ -71,7 +74,8 @@ export async function readLogFile(
     if (bytes === 0) break;
     const from = at + LENGTH_BYTES;
     const length = bytes + padding;
-    if (from + length > size) return flawed(isLast ? 'torn' : 'damaged', 'the file ends inside a record');
+    end = from + length;
+    if (end > size) return flawed(isLast ? 'torn' : 'damaged', 'the file ends inside a record');
     const frame = buffered(from, length) ?? (await load(from, length));
     const isTorn = (): boolean => isLast && hasEmptySector(frame, from);
     const record = parseRecord(frame.subarray(0, bytes));
@@ -85,9 +89,9 @@ export async function readLogFile(
       crc = sum;
       onRecord({ type: record.type, data: record.data, at: from + record.data.byteOffset - frame.byteOffset });
     }
-    at = from + length;
+    at = end;
   }
-  return { crc, flaw: undefined };
+  return { crc, end, flaw: undefined };
 }
 
 /** With padding, the upper byte is 0x80 plus the number of padding bytes. */

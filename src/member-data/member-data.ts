@@ -18,6 +18,7 @@ import type { SourceContext } from '../restore-build/snapshot-source.ts';
 import { type BaseBackup, type DataDirOptions, type DataDirSource, findUser, identityOf, openDataDirSource } from './data-dir-source.ts';
 import { replayFromStart, replayOntoBackup, replayOntoTree } from './exact-bases.ts';
 import { inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
+import { findLostLogEnd } from './log-end.ts';
 import { saveOlderVersions } from './older-versions.ts';
 import { SAVED_DATA } from './survivor.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
@@ -258,10 +259,11 @@ class BaseSearch {
   async #findShortfall({ file, log }: Replayed, isExact: boolean): Promise<string | undefined> {
     const { signal } = this.#job.context;
     const revision = await withDatabase(file, signal, async (_, { head }) => head.revision);
-    let known = Math.max(log.commit, log.snapshot.index);
     let shortfall = log.flaw?.kind === 'damaged' ? `the raft log is damaged: ${log.flaw.message}` : undefined;
+    let appliedInDatabase = 0;
     for (const tree of this.#damaged.trees) {
-      known = Math.max(known, Number((await readMetaBucket(tree, signal).catch(() => undefined))?.consistentIndex ?? 0n));
+      const meta = await readMetaBucket(tree, signal).catch(() => undefined);
+      appliedInDatabase = Math.max(appliedInDatabase, Number(meta?.consistentIndex ?? 0n));
       const surviving = await openSurvivingRecords(tree, { compactRevision: 0n }, signal).catch(() => undefined);
       const different = surviving && (await findDifference(file, surviving, signal));
       if (different === undefined) continue;
@@ -269,9 +271,10 @@ class BaseSearch {
       if (different <= revision) throw historyBroken(`the result differs from the damaged database at revision ${different}`);
       shortfall ??= `the raft log only leads to revision ${revision}, but the database had reached revision ${different}`;
     }
-    return (
-      shortfall ?? (known > log.last.index ? `the raft log ends at entry ${log.last.index}, but entry ${known} was committed` : undefined)
-    );
+    if (shortfall !== undefined) return shortfall;
+    const committed = Math.max(log.commit, log.snapshot.index, appliedInDatabase);
+    if (committed > log.last.index) return `the raft log ends at entry ${log.last.index}, but entry ${committed} was committed`;
+    return appliedInDatabase === 0 ? findLostLogEnd(log, signal) : undefined;
   }
 
   async #describe(base: Base, { file, log: applied, warnings, etcdOrigin, close }: Built<Replayed>): Promise<DataDirSource> {

@@ -36,6 +36,8 @@ export interface RaftLog {
   readonly entries: readonly EntryLocation[];
   /** The term of the entry before the first one, if the log still has that entry. */
   readonly termBefore: number | undefined;
+  /** Where the last record ends. */
+  readonly end: Pick<EntryLocation, 'path' | 'at'>;
   /** Why the log ends early. */
   readonly flaw: Flaw | undefined;
 }
@@ -55,6 +57,7 @@ export async function readRaftLog(directory: string, applied: number, signal: Ab
   );
   const log = new RaftLogBuilder(applied);
   let before: number | undefined;
+  let end: RaftLog['end'] | undefined;
   for (const [position, { name, sequence }] of files.entries()) {
     if (position < start) continue;
     if (position > start && sequence !== files[position - 1]!.sequence + 1) {
@@ -69,6 +72,7 @@ export async function readRaftLog(directory: string, applied: number, signal: Ab
         log.take(record.type, record.data, { path, at: record.at }),
       );
       before = read.crc;
+      end = { path, at: read.end };
       if (read.flaw !== undefined) log.flaw = { ...read.flaw, message: `${read.flaw.message} of ${name}` };
     } finally {
       await file.close();
@@ -76,9 +80,9 @@ export async function readRaftLog(directory: string, applied: number, signal: Ab
     if (log.flaw !== undefined) break;
   }
   const result = log.result();
-  return result === undefined
+  return result === undefined || end === undefined
     ? `the write-ahead log in ${directory} cannot be read: ${log.flaw?.message ?? 'it is empty'}`
-    : { ...result, flaw: log.flaw };
+    : { ...result, end, flaw: log.flaw };
 }
 
 /** Yields the entries from index `from` to `to`, as far as the log has them. The bytes are valid until the next entry. */
@@ -145,7 +149,7 @@ class RaftLogBuilder {
     else if (type === ENTRY) this.#append({ index: number(3), term: number(2) }, { ...location, term: number(2), bytes: data.length });
   }
 
-  result(): Omit<RaftLog, 'flaw'> | undefined {
+  result(): Omit<RaftLog, 'end' | 'flaw'> | undefined {
     return (
       this.#ids && {
         ...this.#ids,
