@@ -51,6 +51,7 @@ interface Evidence extends Pick<Situation, 'member' | 'disk'> {
 
 interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
   readonly successions: readonly Succession[];
+  readonly isListTraced: boolean;
 }
 
 export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
@@ -71,6 +72,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     ...observed,
     stored,
     unlisted,
+    isListTraced: cluster.isListTraced,
     twins: unlisted.filter(({ state }) => state === 'responds'),
     own,
     displaced: displacedDataOf(evidence, current, context.inputs.catalog),
@@ -113,9 +115,11 @@ async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: Ad
   const running = chooseCluster(member, responding, { probe, successions });
 
   const clusterId = running?.clusterId ?? member.identity?.clusterId ?? newestBackup?.manifest.clusterId;
-  const current = await probe.describe(clusterId, bestMemberList(clusterId, running, evidence));
+  const listed = bestMemberList(clusterId, running, evidence);
+  const current = await probe.describe(clusterId, listed);
   const responses = await probe.responses();
-  return { current, sightings: responses.filter((each) => each.clusterId === clusterId), successions };
+  const sightings = responses.filter((each) => each.clusterId === clusterId);
+  return { current, sightings, successions, isListTraced: listed === tracedMembers };
 }
 
 function bestMemberList(
@@ -126,9 +130,8 @@ function bestMemberList(
   const { newestBackup, membersOnDisk, membersInBackup, configuredMembers, tracedMembers } = evidence;
   if (running !== undefined && running.members.length > 0) return running.members;
   if (membersOnDisk.length > 0) return membersOnDisk;
+  if (tracedMembers.length > 0) return tracedMembers;
   if (clusterId === newestBackup?.manifest.clusterId && membersInBackup.length > 0) return membersInBackup;
-  // Both lists can be out of date, and a member too many is the safer error. Without IDs, the members of the source replace them.
-  if (tracedMembers.length > configuredMembers.length) return tracedMembers.map((traced) => ({ ...traced, id: 0n }));
   return configuredMembers;
 }
 

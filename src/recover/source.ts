@@ -141,7 +141,7 @@ function areStoresAhead(revision: bigint, { sources }: RankedSources, { current 
 function noDataHint({ pod }: LocalMember, { inputs }: RecoverContext): string {
   if (inputs.catalog !== undefined) return 'name a backup from `etcd-warden list`, or a snapshot file';
   if (pod !== undefined) return 'name the store of the backups with --from, and the Secret with its credentials with --credentials';
-  return 'name the store of the backups with --from, or run this on a host that still has its data';
+  return 'if other members are running, name their client URLs with --endpoints. Otherwise name the store of the backups with --from, or run this on a host that still has its data';
 }
 
 interface Ranking {

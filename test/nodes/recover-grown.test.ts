@@ -10,6 +10,9 @@ import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const MEMBER = '/var/lib/etcd/default/member';
+const BEFORE_GROWTH = '/var/tmp/one-member.db';
+const AFTER_GROWTH = '/var/tmp/three-members.db';
+const INTACT_LOG = '/var/tmp/intact.wal';
 
 let site: Site;
 let victim: Victim;
@@ -19,9 +22,13 @@ beforeAll(async () => {
   site = await startSite();
   victim = await startVictim(site, ['m1'], '3.6');
   [first] = victim.hosts;
+  // This keeps the first records of the raft log apart from the joins.
+  await victim.etcd.etcdctl(first, 'put', 'early', 'x'.repeat(2_000));
+  await victim.etcd.etcdctl(first, 'snapshot', 'save', BEFORE_GROWTH);
   peers = await Promise.all(['m2', 'm3'].map((name) => addHostWithProduct(site, name)));
   for (const peer of peers) await join(peer);
   await victim.etcd.etcdctl(first, 'put', 'key', 'value');
+  await victim.etcd.etcdctl(first, 'snapshot', 'save', AFTER_GROWTH);
   await first.sh(`systemctl stop etcd; dd if=/dev/zero of=${MEMBER}/snap/db bs=4096 count=2 conv=notrunc`);
 });
 afterAll(() => site.stop());
@@ -41,6 +48,21 @@ test('stopped peers must be declared lost', async () => {
   expect(await recover(first, [], { code: 14 })).toMatch(/--lost (m2,m3|m3,m2)/);
 });
 
+test('a source from before the growth does not hide them', async () => {
+  expect(await recover(first, [BEFORE_GROWTH], { code: 14 })).toContain('--lost m2,m3');
+});
+
+test.each([
+  ['is cut off', 'truncate -s $at $wal', 'seems to be cut off'],
+  ['has a hole', 'dd if=/dev/zero of=$wal bs=512 seek=$((at / 512)) count=1 conv=notrunc', 'has unreadable records'],
+])('a raft log that %s before they joined is no source, and a later source names them', async (_, damage, reason) => {
+  const findJoin = `wal=$(ls ${MEMBER}/wal/*.wal); at=$(grep -abo -m1 ${victim.etcd.peerUrl(peers[0]!)} $wal | cut -d: -f1 | sed -n 1p)`;
+  await first.sh(`${findJoin}; cp $wal ${INTACT_LOG}; ${damage}`);
+  expect(await recover(first, [], { code: 10 })).toContain(reason);
+  expect(await recover(first, [AFTER_GROWTH], { code: 14 })).toContain('--lost m2,m3');
+  await first.sh(`cp ${INTACT_LOG} ${MEMBER}/wal/*.wal`);
+});
+
 test('doctor and recover find the quorum of running peers', async () => {
   await Promise.all(peers.map((peer) => peer.sh('systemctl start etcd')));
   const { output } = await warden(first, ['doctor']);
@@ -50,7 +72,7 @@ test('doctor and recover find the quorum of running peers', async () => {
 
 test('without the raft log and the .snap files, --endpoints leads to the peers', async () => {
   await first.sh(`rm -rf ${MEMBER}/wal ${MEMBER}/snap/*.snap`);
-  expect(await recover(first, [], { code: 10 })).toContain('no usable data was found');
+  expect(await recover(first, [], { code: 10 })).toMatch(/no usable data was found.*--endpoints/);
   const endpoints = peers.map((peer) => victim.etcd.clientUrl(peer));
   expect(await recover(first, ['--endpoints', endpoints.join(',')])).toContain('m1 was replaced');
   expect(await victim.listVoters(first)).toEqual(['m1', 'm2', 'm3']);

@@ -23,7 +23,7 @@ export function lostClusterIdsOf(clusters: readonly OldCluster[]): string[] {
   return clusters.filter(({ members }) => members.length === 0).flatMap(({ clusterId }) => clusterId ?? []);
 }
 
-/** A member that is known only from `initial-cluster` or a damaged disk has the ID 0. */
+/** A member that is known only from `initial-cluster` has the ID 0. */
 export function hasMemberId({ id }: OldMember): boolean {
   return id !== '0';
 }

@@ -40,7 +40,8 @@ export function decideRebuild(
 
   const superseded = supersededClusters(situation, source);
   if (superseded instanceof Refusal) return superseded;
-  const clusters = withLostRivals(superseded, lostRivals);
+  const checked = situation.isListTraced === true ? withMemberList(superseded, source.members) : superseded;
+  const clusters = withLostRivals(checked, lostRivals);
   const toldToStop = toldToStopEarlier(facts, ownClusterOf({ clusters }));
   return {
     action: 'rebuild',
@@ -147,10 +148,7 @@ function supersededClusters(situation: SituationFacts, source: GatheredFacts['so
 
   const { clusterId } = stored;
   const members = stored.members.length > 0 ? stored.members : source.members;
-  if (clusterId === own.clusterId) {
-    const areAllListed = members.every(({ id }) => own.members.some((each) => each.id === id));
-    return areAllListed ? [own] : [own, { clusterId, members }];
-  }
+  if (clusterId === own.clusterId) return withMemberList([own], members);
 
   const running = members.find(isRunning);
   if (running !== undefined)
@@ -161,6 +159,14 @@ function supersededClusters(situation: SituationFacts, source: GatheredFacts['so
     );
   const isSourceOfOwnCluster = source.clusterId !== undefined && source.clusterId === own.clusterId;
   return isSourceOfOwnCluster ? [own] : [own, { clusterId, members }];
+}
+
+/** Adds another member list of this host's cluster. Either may be the current one, so neither may keep a quorum. */
+function withMemberList(clusters: readonly OldCluster[], members: OldCluster['members']): OldCluster[] {
+  const listed = clusters.flatMap((cluster) => cluster.members);
+  const areAllListed = members.every(({ id }) => listed.some((each) => each.id === id));
+  const { clusterId } = ownClusterOf({ clusters });
+  return areAllListed ? [...clusters] : [...clusters, { clusterId, members }];
 }
 
 /** Prefers the members that the source lists to those that are known only from `initial-cluster`. */
