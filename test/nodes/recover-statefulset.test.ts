@@ -45,6 +45,8 @@ describe.each(Object.entries(CHARTS))('recover --statefulset with %s', { concurr
 
   test('with two PVCs lost, no write that reached the third is missing, although its pod is down', IN_TURN, async () => {
     const stop = await pods.startWriter('two-');
+    // Otherwise one new pod can rejoin while the other old one still gives the cluster a quorum.
+    await Promise.all([pods.pause('etcd-0'), pods.pause('etcd-1')]);
     await pods.loseClaims('etcd-0', 'etcd-1');
     const acknowledged = await stop();
     await pods.cluster.paste([

@@ -222,6 +222,12 @@ export class EtcdPods {
     return async () => (await cluster.paste(`${kubectl} logs writer; ${kubectl} delete pod writer >/dev/null`)).split('\n').filter(Boolean);
   }
 
+  /** Pauses the etcd process of a member, which is the one that has its raft log open. */
+  async pause(member: string): Promise<void> {
+    const holders = 'find -L /proc/[0-9]*/fd -maxdepth 1 -samefile "$(ls data/member/wal/*.wal | tail -1)" 2>/dev/null | cut -d/ -f3';
+    await this.inVolume(member, `kill -STOP $(${holders})`);
+  }
+
   /** The pods come back with new, empty volumes. */
   async loseClaims(...members: readonly string[]): Promise<void> {
     const { cluster, kubectl } = this;
