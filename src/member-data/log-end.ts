@@ -8,7 +8,7 @@ import type { RaftLog } from './raft-log.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 
-/** A crash can leave the same signs, so they count only if no database shows how far the log must reach. */
+/** A crash can leave the same signs, so they are no proof of damage. */
 export function findLostLogEnd({ end }: RaftLog, signal: AbortSignal): Promise<string | undefined> {
   const name = basename(end.path);
   return withFile(end.path, async (file) => {

@@ -5,39 +5,49 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
-import { openEachMeta } from '../boltdb/bolt.ts';
+import { type Bolt, openEachMeta } from '../boltdb/bolt.ts';
 import { type DataPaths, walDirectoryOf } from '../local-data/data-dir.ts';
+import { readMetaBucket } from '../mvcc/head.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
+import { appliedIn } from './inspect.ts';
+import { findLostLogEnd } from './log-end.ts';
 import { readMembership } from './log-membership.ts';
 import { readRaftLog } from './raft-log.ts';
 import { type MembersAtIndex, readSnapMembers } from './snap-members.ts';
 
 const BEFORE_FIRST_ENTRY: MembersAtIndex = { members: [], index: 0 };
 
-/**
- * @returns an empty list if no file names them. If the raft log is damaged too, the list can be out of date.
- * @throws only when the signal aborts
- */
-export async function traceMembers(paths: DataPaths, signal: AbortSignal): Promise<readonly StoredMember[]> {
-  const snapDirectory = join(paths.dataDir, 'member', 'snap');
-  const inDatabase = await readFromAnyTree(join(snapDirectory, 'db'), signal).catch(() => []);
-  if (inDatabase.length > 0) return inDatabase;
+export interface TracedMembers {
+  /** Empty if no file names them. */
+  readonly members: readonly StoredMember[];
+  /** False if a part of the raft log is lost, so that later changes can be missing. */
+  readonly isCurrent: boolean;
+}
 
-  const base = (await readNewestSnap(snapDirectory, signal)) ?? BEFORE_FIRST_ENTRY;
-  const members = await applyLog(base, walDirectoryOf(paths), signal).catch(() => base.members);
+/** @throws only when the signal aborts */
+export async function traceMembers(paths: DataPaths, signal: AbortSignal): Promise<TracedMembers> {
+  const snapDirectory = join(paths.dataDir, 'member', 'snap');
+  const inDatabase = await readFromAnyTree(join(snapDirectory, 'db'), signal).catch(() => undefined);
+  const base = inDatabase ?? (await readNewestSnap(snapDirectory, signal)) ?? BEFORE_FIRST_ENTRY;
+  const afterLog = await applyLog(base, walDirectoryOf(paths), signal).catch(() => undefined);
   signal.throwIfAborted();
-  return members;
+  return afterLog ?? { members: base.members, isCurrent: false };
 }
 
 /** The members have a bucket of their own, which survives most damage. */
-function readFromAnyTree(database: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
+function readFromAnyTree(database: string, signal: AbortSignal): Promise<MembersAtIndex | undefined> {
   return withFile(database, async (file) => {
     for (const tree of await openEachMeta(file, signal)) {
-      const stored = await readStoredMembers(tree, signal).catch(() => undefined);
-      if (stored !== undefined) return stored.members;
+      const found = await readFromTree(tree, signal).catch(() => undefined);
+      if (found !== undefined && found.members.length > 0) return found;
     }
-    return [];
+    return undefined;
   });
+}
+
+async function readFromTree(tree: Bolt, signal: AbortSignal): Promise<MembersAtIndex> {
+  const { members } = await readStoredMembers(tree, signal);
+  return { members, index: appliedIn(await readMetaBucket(tree, signal)) };
 }
 
 async function readNewestSnap(directory: string, signal: AbortSignal): Promise<MembersAtIndex | undefined> {
@@ -50,10 +60,13 @@ async function readNewestSnap(directory: string, signal: AbortSignal): Promise<M
   return undefined;
 }
 
-async function applyLog(base: MembersAtIndex, walDirectory: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
+/** @returns undefined if the log does not continue the base */
+async function applyLog(base: MembersAtIndex, walDirectory: string, signal: AbortSignal): Promise<TracedMembers | undefined> {
   const log = await readRaftLog(walDirectory, base.index, signal);
-  const continuesBase = typeof log !== 'string' && log.first === base.index + 1;
-  if (!continuesBase) return base.members;
+  if (typeof log === 'string') return undefined;
+  const continuesBase = base.index + log.entries.length === log.last.index;
+  if (!continuesBase) return undefined;
   const { members } = await readMembership(log, base.members, signal);
-  return members;
+  const lostEnd = await findLostLogEnd(log, signal);
+  return { members, isCurrent: log.flaw?.kind !== 'damaged' && lostEnd === undefined };
 }

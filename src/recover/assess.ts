@@ -260,13 +260,10 @@ export async function findLaterObstacles(
   return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(bytes, quotaOf(launch)) ? [full] : [])];
 }
 
-/** The members that the source lists are probed only if nothing else names them reliably. */
-async function describeOrigin(
-  { current, stored, probe, isListTraced = false }: Situation,
-  { summary, request }: PreparedRestore,
-): Promise<Proposal['origin']> {
+/** The members that the source lists are probed only if nothing else names them. */
+async function describeOrigin({ current, stored, probe }: Situation, { summary, request }: PreparedRestore): Promise<Proposal['origin']> {
   const clusterId = request.source.backup?.manifest.clusterId ?? request.source.clusterId;
-  const isNeeded = isListTraced || !current.members.some(hasMemberId) || stored?.members.length === 0;
+  const isNeeded = !current.members.some(hasMemberId) || stored?.members.length === 0;
   const listed = isNeeded ? (summary?.members ?? []).map(listedFrom) : [];
   const { members } = await probe.describe(stored?.clusterId ?? current.clusterId ?? clusterId, listed);
   return { clusterId, members };

@@ -45,13 +45,12 @@ interface Evidence extends Pick<Situation, 'member' | 'disk'> {
   /** Empty if the disk has reached that backup, which is then not read. */
   readonly membersInBackup: readonly ListedMember[];
   readonly configuredMembers: readonly ListedMember[];
-  /** What the other files on the disk name. Empty if its database lists the members. */
-  readonly tracedMembers: readonly ListedMember[];
+  /** What a disk with a damaged database and a damaged raft log names instead. */
+  readonly staleMembers: readonly ListedMember[];
 }
 
 interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
   readonly successions: readonly Succession[];
-  readonly isListTraced: boolean;
 }
 
 export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
@@ -65,6 +64,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
   const { reads, quorum } = await probe.readThrough(current);
   const own = await checkOwnDisk(evidence, current, context);
   const unlisted = await probeUnlisted(evidence, current, probe);
+  const staleMembers = await probeStaleMembers(evidence, cluster, probe);
   const observed = await probe.observe([current], reads, recorded);
 
   const servesData = revisions.local !== undefined && revisions.local > EMPTY_REVISION;
@@ -72,7 +72,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     ...observed,
     stored,
     unlisted,
-    isListTraced: cluster.isListTraced,
+    staleMembers,
     twins: unlisted.filter(({ state }) => state === 'responds'),
     own,
     displaced: displacedDataOf(evidence, current, context.inputs.catalog),
@@ -93,33 +93,53 @@ async function readEvidence(member: LocalMember, probe: AddressProbe, context: R
   const { signal, inputs } = context;
   const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
   signal.throwIfAborted();
-  const membersOnDisk = (disk?.summary.members ?? []).map(listedFrom);
+  const { membersOnDisk, staleMembers } = await readMembersOnDisk(member, disk, signal);
   const newestBackup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
   const needsBackup = newestBackup !== undefined && !hasReached(newestBackup, member.identity?.clusterId, estimatedRevisionOf(disk));
-  const [membersInBackup, configuredMembers, traced] = await Promise.all([
+  const [membersInBackup, configuredMembers] = await Promise.all([
     needsBackup ? readMembersOf(newestBackup, context) : [],
     readConfiguredPeers(member, signal),
-    membersOnDisk.length === 0 ? traceMembers(member, signal) : [],
     // Start these probes now, so that the dead hosts time out meanwhile.
     probe.probeMembers(membersOnDisk),
   ]);
-  return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers, tracedMembers: traced.map(listedFrom) };
+  return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers, staleMembers };
+}
+
+async function readMembersOnDisk(
+  member: LocalMember,
+  disk: DataDirectory | undefined,
+  signal: AbortSignal,
+): Promise<Pick<Evidence, 'membersOnDisk' | 'staleMembers'>> {
+  const inDatabase = disk?.summary.members ?? [];
+  if (inDatabase.length > 0) return { membersOnDisk: inDatabase.map(listedFrom), staleMembers: [] };
+  const { members, isCurrent } = await traceMembers(member, signal);
+  const traced = members.map(listedFrom);
+  return isCurrent ? { membersOnDisk: traced, staleMembers: [] } : { membersOnDisk: [], staleMembers: traced };
+}
+
+/** A member that reports its status also has the current list. */
+async function probeStaleMembers(
+  { staleMembers }: Evidence,
+  { current, sightings }: IdentifiedCluster,
+  probe: AddressProbe,
+): Promise<readonly OldMember[]> {
+  if (sightings.some(({ status }) => status !== undefined)) return [];
+  const { members } = await probe.describe(current.clusterId, staleMembers);
+  return members;
 }
 
 /** Finds the cluster of this host. Running members know it best, then the disk, then the newest backup. */
 async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: AddressProbe): Promise<IdentifiedCluster> {
-  const { member, newestBackup, membersInBackup, configuredMembers, tracedMembers } = evidence;
-  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers, ...tracedMembers]);
+  const { member, newestBackup, membersInBackup, configuredMembers, staleMembers } = evidence;
+  const seen = await probe.probeMembers([...membersInBackup, ...configuredMembers, ...staleMembers]);
   const successions = mergeSuccessions([...recorded.successions, ...(await probe.successions())]);
   const responding = await fetchClusters(await probe.withoutDuplicatesOfSelf(seen), probe);
   const running = chooseCluster(member, responding, { probe, successions });
 
   const clusterId = running?.clusterId ?? member.identity?.clusterId ?? newestBackup?.manifest.clusterId;
-  const listed = bestMemberList(clusterId, running, evidence);
-  const current = await probe.describe(clusterId, listed);
+  const current = await probe.describe(clusterId, bestMemberList(clusterId, running, evidence));
   const responses = await probe.responses();
-  const sightings = responses.filter((each) => each.clusterId === clusterId);
-  return { current, sightings, successions, isListTraced: listed === tracedMembers };
+  return { current, sightings: responses.filter((each) => each.clusterId === clusterId), successions };
 }
 
 function bestMemberList(
@@ -127,10 +147,9 @@ function bestMemberList(
   running: RespondingCluster | undefined,
   evidence: Evidence,
 ): readonly ListedMember[] {
-  const { newestBackup, membersOnDisk, membersInBackup, configuredMembers, tracedMembers } = evidence;
+  const { newestBackup, membersOnDisk, membersInBackup, configuredMembers } = evidence;
   if (running !== undefined && running.members.length > 0) return running.members;
   if (membersOnDisk.length > 0) return membersOnDisk;
-  if (tracedMembers.length > 0) return tracedMembers;
   if (clusterId === newestBackup?.manifest.clusterId && membersInBackup.length > 0) return membersInBackup;
   return configuredMembers;
 }

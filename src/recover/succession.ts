@@ -10,6 +10,7 @@ import { publishSuccessions as publish } from '../succession/in-stores.ts';
 import { newSuccession } from '../succession/record.ts';
 import { wait } from '../util/waiting.ts';
 import { type RecoverContext, withCluster } from './context.ts';
+import { allMembersOf } from './decide/members.ts';
 import { recordedIn } from './decide/progress.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
 import { listedOf } from './old-cluster.ts';
@@ -59,8 +60,7 @@ function successionsFor(journal: BuiltCluster, cluster: string, now: Date): Succ
   const successor = recordedIn(journal, 'successor');
   const { revision, raisedFrom = revision } = recordedIn(journal, 'restoreRecord');
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
-  // Of two lists for one cluster, the second is from a backup that is newer than this host's data.
-  const members = new Map(clusters.map((each) => [each.clusterId, each.members.map(listedOf)]));
+  const members = new Map(clusters.map(({ clusterId }) => [clusterId, allMembersOf(clusters, clusterId).map(listedOf)]));
   return [...members].flatMap(([predecessor, listed]) =>
     predecessor === undefined
       ? []

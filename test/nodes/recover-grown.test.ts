@@ -63,6 +63,13 @@ test.each([
   await first.sh(`cp ${INTACT_LOG} ${MEMBER}/wal/*.wal`);
 });
 
+test('a raft log that is cut off after they joined still names them', async () => {
+  const findPut = `wal=$(ls ${MEMBER}/wal/*.wal); at=$(grep -abo value $wal | cut -d: -f1 | tail -1)`;
+  await first.sh(`${findPut}; truncate -s $at $wal`);
+  expect(await recover(first, [BEFORE_GROWTH], { code: 14 })).toContain('--lost m2,m3');
+  await first.sh(`cp ${INTACT_LOG} ${MEMBER}/wal/*.wal`);
+});
+
 test('doctor and recover find the quorum of running peers', async () => {
   await Promise.all(peers.map((peer) => peer.sh('systemctl start etcd')));
   const { output } = await warden(first, ['doctor']);

@@ -96,7 +96,7 @@ function foundFacts({ clusters, quorum }: RebuildDecision): [string, Text][] {
   const own = ownClusterOf({ clusters });
   const more = clusters.slice(1);
   const introOf = ({ clusterId, members }: OldCluster): string => {
-    if (clusterId === own.clusterId) return 'the newest backup lists these members';
+    if (clusterId === own.clusterId) return "the newest backup, or this host's disk, lists these members";
     if (members.length === 0) return `cluster ${clusterId} is declared lost. It is superseded too, with all writes that only it has`;
     return `the newest backup is of cluster ${clusterId}, which is superseded too`;
   };

@@ -23,7 +23,7 @@ import { runTool } from '../../platform/start/tools.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
-import { isHttp } from './addresses.ts';
+import { isHttp, votersInSettings } from './addresses.ts';
 import { type PeerOptions, probeHttp, probeOthers } from './peers.ts';
 import { findHold } from './recoveries.ts';
 import type { DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
@@ -52,7 +52,7 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
       orAbort(work, signal).catch((error: unknown) => void gaps.push(`${what}: ${asError(error).message}`));
     const { platform, unit, next, effective } = instance;
     const database = attempt('the member list', effective.readAt && readDatabaseFacts(effective.readAt.dataDir, signal));
-    const members = database.then((found) => readMembers(effective.readAt, found, signal));
+    const members = database.then((found) => readMembers(instance, found, signal));
     const disk = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
     const observed = attempt('the process', observeProcess(instance, signal));
     const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
@@ -87,14 +87,18 @@ export async function gatherHostFacts(instance: EtcdInstance, options: PeerOptio
 
 /** @returns an empty list if the disk does not name them in time */
 async function readMembers(
-  paths: DataPaths | undefined,
+  instance: EtcdInstance,
   database: DatabaseFacts | undefined,
   signal: AbortSignal,
 ): Promise<readonly StoredMember[]> {
   if (database !== undefined && database.members.length > 0) return database.members;
+  const paths = instance.effective.readAt;
   if (paths === undefined) return [];
   const trace = () => withTimeout(TRACE_TIMEOUT_MS, signal, (limited) => traceMembers(paths, limited));
-  return withDiskTimeout(paths.dataDir, trace, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => []);
+  const traced = await withDiskTimeout(paths.dataDir, trace, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
+  if (traced === undefined) return [];
+  const isBetterThanSettings = traced.isCurrent || traced.members.length >= votersInSettings(instance).length;
+  return isBetterThanSettings ? traced.members : [];
 }
 
 async function observeProcess({ pid, effective }: EtcdInstance, signal: AbortSignal): Promise<Pick<HostFacts, 'process' | 'port'>> {

@@ -52,6 +52,17 @@ export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
   );
 }
 
+/** A cluster can have several member lists, and any may be the current one. Of several members at one address, the last counts. */
+export function allMembersOf(clusters: readonly OldCluster[], clusterId: string | undefined): OldMember[] {
+  let all: OldMember[] = [];
+  for (const { members } of clusters.filter((cluster) => cluster.clusterId === clusterId)) {
+    const addresses = new Set(members.flatMap(({ peerUrls }) => peerUrls));
+    const elsewhere = all.filter(({ peerUrls }) => !peerUrls.some((url) => addresses.has(url)));
+    all = [...members, ...elsewhere];
+  }
+  return all;
+}
+
 type InconclusiveRead = Extract<Read, { outcome: 'unknown' }>;
 
 export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: InconclusiveRead };

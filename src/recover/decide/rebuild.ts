@@ -40,7 +40,7 @@ export function decideRebuild(
 
   const superseded = supersededClusters(situation, source);
   if (superseded instanceof Refusal) return superseded;
-  const checked = situation.isListTraced === true ? withMemberList(superseded, source.members) : superseded;
+  const checked = withMemberList(superseded, situation.staleMembers ?? []);
   const clusters = withLostRivals(checked, lostRivals);
   const toldToStop = toldToStopEarlier(facts, ownClusterOf({ clusters }));
   return {

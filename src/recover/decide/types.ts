@@ -73,8 +73,8 @@ export interface SituationFacts extends Observation {
   readonly stored: StoredCluster | undefined;
   /** Former members that run as clusters of their own, with the cluster ID of this host. */
   readonly twins?: readonly OldMember[];
-  /** The member list comes from a damaged disk, so it can lack the members that joined last. */
-  readonly isListTraced?: boolean;
+  /** What this host's damaged disk lists. That may be older or newer than any other list. */
+  readonly staleMembers?: readonly OldMember[];
   /** Undefined if this host has no readable database of that cluster. */
   readonly own: DiskFacts | undefined;
   /** Set if this host has the data of another cluster of several members, and the stores have not accepted the running one. */

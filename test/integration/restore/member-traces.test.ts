@@ -52,29 +52,33 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
   afterAll(() => removeDirectory(directory));
 
-  async function traceAfter(...damages: Damage[]): Promise<StoredMember[]> {
+  async function traceAfter(...damages: Damage[]) {
     const dataDir = join(directory, 'damaged');
     rmSync(dataDir, { recursive: true, force: true });
     cpSync(join(directory, 'intact'), dataDir, { recursive: true });
     for (const damage of damages) damage(join(dataDir, 'member'));
     const traced = await traceMembers({ dataDir, walDir: undefined }, AbortSignal.timeout(30_000));
-    return traced.toSorted((a, b) => a.name.localeCompare(b.name));
+    return { ...traced, members: traced.members.toSorted((a, b) => a.name.localeCompare(b.name)) };
   }
 
   test.each([
-    ['only the database is left', [loseLog, loseSnapFiles]],
+    ['the members bucket is intact', [loseSnapFiles]],
     ['only the raft log is left', [loseDatabase, loseSnapFiles]],
     ['both meta pages are lost', [zeroMetaPages]],
     ['the .snap file has wrong addresses', [loseDatabase, garbleSnapFiles]],
   ])('all members are found if %s', async (_, damages) => {
-    expect(await traceAfter(...damages)).toEqual(members);
+    expect(await traceAfter(...damages)).toEqual({ members, isCurrent: true });
+  });
+
+  test('without the raft log, the list in the database is not known to be current', async () => {
+    expect(await traceAfter(loseLog, loseSnapFiles)).toEqual({ members, isCurrent: false });
   });
 
   test('a .snap file alone names the members of its time', async () => {
-    expect(await traceAfter(loseDatabase, loseLog)).toEqual(members.slice(0, 2));
+    expect(await traceAfter(loseDatabase, loseLog)).toEqual({ members: members.slice(0, 2), isCurrent: false });
   });
 
   test('no member is found if every file is lost', async () => {
-    expect(await traceAfter(loseDatabase, loseLog, loseSnapFiles)).toEqual([]);
+    expect(await traceAfter(loseDatabase, loseLog, loseSnapFiles)).toEqual({ members: [], isCurrent: false });
   });
 });

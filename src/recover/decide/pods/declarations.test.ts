@@ -30,6 +30,16 @@ test('voters that are no pods have to be listed or declared lost, once', () => {
   expect(hintOf([withData(0)], members, [], 'resume')).toBeUndefined();
 });
 
+test.each([
+  ['first', [member(0), member(1)], [member(0)]],
+  ['second', [member(0)], [member(0), member(1)]],
+])('a voter that only the %s of two lists names has to be declared too', (_, ...lists) => {
+  const pods = [withData(0)];
+  const clusters = lists.map((members) => ({ clusterId: 'aa', members }));
+  const plan = { action: 'rebuild', clusters, touched: pods } as unknown as SetChange;
+  expect(declarationsOf(plan, pods, undefined).findRefusal([])?.hint).toMatch(/--lost etcd-1$/);
+});
+
 test('a member belongs to a pod by its name or by its peer URL', () => {
   expect(hintOf([withData(0), withData(1)], [member(0, { name: 'f0' }), member(1, { peerUrls: ['http://old:2380'] })], [])).toBeUndefined();
 });

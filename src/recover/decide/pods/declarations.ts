@@ -1,6 +1,6 @@
 /** What an operator has to declare with `--lost` before pods are stopped. A pod can be stopped from anywhere, so none waits for another. */
 import { command } from '../../../util/quote.ts';
-import { lostCluster } from '../members.ts';
+import { allMembersOf, lostCluster } from '../members.ts';
 import { Refusal } from '../refusal.ts';
 import type { OldCluster, OldMember } from '../types.ts';
 import type { PastPodRun, PodFacts, SetChange } from './types.ts';
@@ -34,7 +34,7 @@ export function lostOf(given: readonly string[], run: PastPodRun | undefined): r
 export function declarationsOf(plan: SetChange, pods: readonly PodFacts[], run: PastPodRun | undefined): Declarations {
   const clusters = 'clusters' in plan ? plan.clusters : [];
   // Only a new rebuild has just listed the members.
-  const listed = plan.action === 'rebuild' ? (clusters[0]?.members ?? []) : [];
+  const listed = plan.action === 'rebuild' ? allMembersOf(clusters, clusters[0]?.clusterId) : [];
   const outsiders = listed.filter((member) => !member.learner && !pods.some((pod) => isMemberOf(pod, member)));
   const declaredEarlier = (run?.rebuild.lost ?? []).map(memberNamed);
   const members = [...pods.map((pod) => declarableOf(pod, listed)), ...outsiders, ...declaredEarlier];
