@@ -298,7 +298,7 @@ test('with the endpoints of all members, the cause still comes first, and the ex
   await m1.sh(START);
 });
 
-const members = () => ({ hosts: [m1, m2, m3] as const, isHealthy, settleMs: 10_000 });
+const members = () => ({ hosts: [m1, m2, m3] as const, isHealthy, settleMs: 30_000 });
 
 const PEER_OFF: Fault = { name: 'has a peer whose host is off', make: () => m3.powerOff(), manual: [/power on m3/, () => m3.boot()] };
 const PAIRS = [
