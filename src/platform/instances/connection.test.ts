@@ -1,7 +1,9 @@
+import { rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
+import { fakeProcess } from '../../../test/support/fake-proc.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
-import { findLocalConnection } from './connection.ts';
+import { findLocalConnection, listClientUrls } from './connection.ts';
 import { listInstances } from './list.ts';
 
 const host = useFakeHost();
@@ -16,6 +18,13 @@ function issue(path: string, names: string[] = [], issuer = ca): void {
   const { certificate, key } = issuer.issue({ commonName: 'test', names });
   host.write({ [`${path}.crt`]: certificate, [`${path}.key`]: key });
 }
+
+test('an etcd that exits after it was found is not taken for one in another network', async () => {
+  fakeProcess(host.root, 70, { argv: ['etcd', '--listen-client-urls=http://127.0.0.1:2379'], environment: [] });
+  const [instance] = await listInstances(new AbortController().signal, host.root);
+  rmSync(`${host.root}/proc/70`, { recursive: true });
+  expect(await listClientUrls(instance!, host.root)).toEqual(['http://127.0.0.1:2379']);
+});
 
 const K3S = '/var/lib/rancher/k3s/server';
 const RKE2 = '/var/lib/rancher/rke2/server';

@@ -4,7 +4,7 @@ import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { succeeds } from '../../util/waiting.ts';
 import { certificatesIn, isForClients, isIssuedBy, isNamed } from './certificates.ts';
-import { isInOwnNetwork } from './endpoints.ts';
+import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
 import type { Certificates, EtcdInstance } from './types.ts';
 
@@ -64,7 +64,7 @@ async function findCertificates({ effective, label }: EtcdInstance, url: string,
 /** Returns the URLs at which this host reaches the instance, loopback first. With TLS, the server certificate must name the host. */
 export async function listClientUrls({ effective, pid }: EtcdInstance, root = '/'): Promise<string[]> {
   // A container with its own network has its own loopback address.
-  const listening = pid !== undefined && !(await isInOwnNetwork(pid, root)) ? [] : effective.listenClientUrls;
+  const listening = pid !== undefined && (await isInOtherNetwork(pid, root)) ? [] : effective.listenClientUrls;
   const isLoopback = (url: string): boolean => /\/\/(?:127\.|localhost\b|\[::1\])/.test(url);
   const isWildcard = (url: string): boolean => /\/\/(?:0\.0\.0\.0|\[::\]|):/.test(url);
   const own = listening.map((url) => (isWildcard(url) ? url.replace(/\/\/.*:/, '//127.0.0.1:') : url));

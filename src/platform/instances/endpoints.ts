@@ -44,6 +44,13 @@ export async function isInOwnNetwork(pid: number, root: string): Promise<boolean
   return (await readNetwork(String(pid), root)).id === (await readNetwork('self', root)).id;
 }
 
+/** False for a process that has exited since it was found, as etcd does in a restart loop. */
+export async function isInOtherNetwork(pid: number, root: string): Promise<boolean> {
+  const { id } = await readNetwork(String(pid), root);
+  const here = await readNetwork('self', root);
+  return id !== undefined && id !== here.id;
+}
+
 function listensAt(host: string, address: string): boolean {
   return WILDCARD_ADDRESSES.has(host) || host === address || (host === 'localhost' && (address === '127.0.0.1' || address === '[::1]'));
 }

@@ -9,7 +9,7 @@ import { exists } from '../../local-data/files.ts';
 import { findOlderBinary } from '../../member/join-check.ts';
 import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
-import { isInOwnNetwork } from '../../platform/instances/endpoints.ts';
+import { isInOtherNetwork } from '../../platform/instances/endpoints.ts';
 import { isSameFile, readText } from '../../platform/instances/files.ts';
 import { describeInstance } from '../../platform/instances/list.ts';
 import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
@@ -137,7 +137,7 @@ export async function readLocalMember(
   const { name, dataDir, walDir, peerUrls } = next;
   if (dataDir === undefined || name === undefined || !next.complete || peerUrls.length === 0)
     throw refused(`the settings of ${label} are not fully known${next.unknown === undefined ? '' : `: ${next.unknown}`}`, manually);
-  if (pid !== undefined && !(await isInOwnNetwork(pid, '/'))) throw refused(`${label} runs in a network of its own`, manually);
+  if (pid !== undefined && (await isInOtherNetwork(pid, '/'))) throw refused(`${label} runs in a network of its own`, manually);
   const advertised = next.clientUrls.find((url) => !isLoopback(parseEndpoint(url, false)));
   const localUrl = connection?.endpoints[0] ?? advertised ?? next.clientUrls[0]!;
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
