@@ -35,7 +35,8 @@ test('doctor, status and a daemon without root name it while etcd is held stoppe
   expect(await host.succeeds('systemctl start etcd')).toBe(false);
   await expectUnfinished();
   await untilSucceeds(host, FINDING);
-  expect(await host.sh('curl --silent http://127.0.0.1:9378/readyz')).toContain('recover --undo');
+  // The journal alone does not make the daemon unready. It must also notice that etcd is down.
+  await untilSucceeds(host, `curl --silent http://127.0.0.1:9378/readyz | grep -q 'recover --undo'`);
 });
 
 test('they do not exit with 0 while etcd listens only on the private port', async () => {

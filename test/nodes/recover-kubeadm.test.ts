@@ -119,14 +119,15 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
   test('of two survivors among five, the one with the older log sends the operator to the other', async () => {
     const lost = [n3, await cluster.addNode(4, 'control-plane'), await cluster.addNode(5, 'control-plane')];
     await partition([n1], lost);
-    // If n2 was the leader, its queued raft messages could bring n1 up to date as soon as this port opens.
-    await dropPort(n1, 2380);
+    // If n2 is the leader, its raft messages would bring n1 up to date.
+    await Promise.all([dropPort(n1, 2380), dropPort(n2, 2380, n1)]);
     await until(() => n2.succeeds(`${kubectlOn(n2)} create configmap only-on-n2`), 'n2 accepted no write', WAIT);
     await Promise.all(lost.map((node) => node.powerOff()));
     await until(async () => (await warden(n2, ['status'])).output.includes('NO QUORUM'), 'n2 kept its leader', WAIT);
+    expect(await n1.succeeds('grep -rq only-on-n2 /var/lib/etcd/member')).toBe(false);
     const flags = ['--lost', 'n3,n4,n5'];
     expect(await recover(n1, flags, { code: 14 })).toContain(`recover\` on n2 (${n2.address})`);
-    await reopenPort(n1, 2380);
+    await Promise.all([reopenPort(n1, 2380), reopenPort(n2, 2380)]);
     const recovered = recover(n2, [...flags, '--json'], { code: 3 });
     await untilWaiting(n2);
     await Promise.all([recovered, joinAll([n1], n2)]);

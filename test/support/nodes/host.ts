@@ -103,13 +103,17 @@ export async function partition(some: readonly Host[], others: readonly Host[]):
   };
 }
 
-/** Silently drops the packets between this host and others that have this port at either end, like a firewall. */
-export async function dropPort(host: Host, port: number): Promise<void> {
+/**
+ * Silently drops the packets from this host that have this port at either end, like a firewall. An open connection
+ * still receives data until its TCP window is full.
+ * @param to defaults to all other hosts
+ */
+export async function dropPort(host: Host, port: number, to?: Host): Promise<void> {
   // No host has this address, or its MAC address.
   await host.sh(`
     ip neighbor replace 172.30.0.250 dev eth0 lladdr 02:00:00:00:ff:ff nud permanent
     ip route replace default via 172.30.0.250 table ${port}
-    for end in sport dport; do ip rule add $end ${port} table ${port}; done`);
+    for end in sport dport; do ip rule add to ${to?.address ?? 'all'} $end ${port} table ${port}; done`);
 }
 
 export async function reopenPort(host: Host, port: number): Promise<void> {
