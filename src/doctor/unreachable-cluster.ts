@@ -1,7 +1,7 @@
 /** What the doctor can still report when no member responds. A cluster that is down is unhealthy, and its backups matter most now. */
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { isCutOff } from '../etcd/error-causes.ts';
+import { isCutOff, NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { checkConfiguredCertificates } from './checks/certificates.ts';
@@ -10,9 +10,6 @@ import { restartHazards } from './members/next-restart.ts';
 import { CUT_OFF } from './members/presence.ts';
 import { reportOf } from './report.ts';
 import type { Check, CheckReport, Finding, CheckContext } from './types.ts';
-
-/** Other errors, such as a rejected password, indicate that etcd-warden is misconfigured. */
-const CLUSTER_DOWN_CODES: ReadonlySet<string> = new Set(['unreachable', 'timeout', 'no-quorum', 'request-timed-out', 'login-needs-quorum']);
 
 /** A placeholder view for a cluster about which nothing is known. */
 export function emptyView(cluster: string): ClusterView {
@@ -33,7 +30,8 @@ export function emptyView(cluster: string): ClusterView {
 
 /** Whether a probe error means that the cluster is down, rather than that etcd-warden is misconfigured. */
 export function isClusterDown(error: Error): boolean {
-  return error instanceof WardenError && CLUSTER_DOWN_CODES.has(error.code);
+  // Other errors, such as a rejected password, indicate that etcd-warden is misconfigured.
+  return error instanceof WardenError && NO_QUORUM_CODES.has(error.code);
 }
 
 /** etcd 3.5.28 and later report nothing without authentication, and etcd checks passwords only with quorum. */

@@ -4,6 +4,15 @@ import type { ConnectionFailure, MemberError } from './types.ts';
 
 type ErrorOptions = ConstructorParameters<typeof WardenError>[2];
 
+/** With these errors, a member says that it has no quorum, or does not serve at all. */
+export const NO_QUORUM_CODES: ReadonlySet<string> = new Set([
+  'no-quorum',
+  'login-needs-quorum',
+  'request-timed-out',
+  'timeout',
+  'unreachable',
+]);
+
 /** An `unreachable` error with a known reason. The field is private so that it stays out of logs and JSON. */
 export class ConnectionError extends WardenError {
   readonly #failure: ConnectionFailure;

@@ -4,6 +4,7 @@ import { accessOf, accessThrough } from '../etcd/client/access.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { probePort } from '../etcd/cluster/port-state.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
+import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import { hex } from '../etcd/ids.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
@@ -19,14 +20,6 @@ import { withHostOf } from './host/local-member.ts';
 import type { LocalMember } from './host/types.ts';
 
 const LIST_TIMEOUT_MS = 3_000;
-/** With these errors, a member says that it has no quorum, or does not serve at all. */
-export const NO_QUORUM_CODES: ReadonlySet<string> = new Set([
-  'no-quorum',
-  'login-needs-quorum',
-  'request-timed-out',
-  'timeout',
-  'unreachable',
-]);
 
 /** What the stores, or an earlier run, know about other recoveries. */
 export interface Recorded {

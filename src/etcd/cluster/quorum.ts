@@ -32,8 +32,8 @@ export function onlyLearnersNote(list: readonly ListedMember[], listed: ClusterV
 
 /**
  * A follower drops its leader after an election timeout without heartbeats, and a leader without followers steps down.
- * So any leader that a voter reports is valid. A learner never campaigns (tickElection in raft.go), and keeps reporting
- * a dead leader.
+ * So a voter that reports a leader had quorum at most a few election timeouts ago; `confirmQuorum` closes that gap. A
+ * learner never campaigns (tickElection in raft.go), and keeps reporting a dead leader.
  */
 export function hasLeader(members: readonly Member[]): boolean {
   return members.some(({ status }) => status !== undefined && isVoter(status) && status.leader !== 0n);

@@ -122,7 +122,9 @@ async function probeRunningMembers(
     return { unknown: `${access.endpoints.join(', ')} belongs to a different cluster, and --endpoints names no other` };
   const view = await (probing ?? probe());
   signal.throwIfAborted();
-  return view instanceof Error ? { unknown: view.message } : { view };
+  if (view instanceof Error) return { unknown: view.message };
+  const { confirmQuorum } = await import('../../etcd/cluster/confirm-quorum.ts');
+  return { view: await confirmQuorum(access, view, signal) };
 }
 
 async function locateDisks(

@@ -1,0 +1,34 @@
+/** Checks the quorum of a probe without reads. After the majority fails, a member reports a leader for a few election timeouts. */
+import { withMember } from '../client/member-client.ts';
+import { memberErrorOf, NO_QUORUM_CODES } from '../error-causes.ts';
+import type { ClusterAccess, ClusterView } from '../types.ts';
+import { isVoter } from './quorum.ts';
+
+/**
+ * Unlike a probe with reads, this does not wait for an election if no voter reports a leader.
+ * @returns the view, without quorum if no voter completes a linearizable read within the request timeout
+ * @throws only when the signal aborts
+ */
+export async function confirmQuorum(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<ClusterView> {
+  if (!view.quorum) return view;
+  const voters = view.members.flatMap(({ status }) => status ?? []).filter(isVoter);
+  const settled = new AbortController();
+  const stop = AbortSignal.any([signal, settled.signal]);
+  const reads = voters.map(({ endpoint }) => requireQuorumAt(access, endpoint, stop));
+  const quorum = await Promise.any(reads).then(
+    () => true,
+    () => false,
+  );
+  settled.abort();
+  signal.throwIfAborted();
+  return { ...view, quorum };
+}
+
+async function requireQuorumAt(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<void> {
+  try {
+    await withMember(access, endpoint, (client) => client.linearizableRead(signal));
+  } catch (error) {
+    // Other errors, such as missing credentials, do not contradict the reported leader.
+    if (NO_QUORUM_CODES.has(memberErrorOf(error).code)) throw error;
+  }
+}
