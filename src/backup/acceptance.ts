@@ -6,6 +6,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
+import { confirmQuorum } from '../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
@@ -98,7 +99,8 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
   const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
   const now = context.now();
   try {
-    const view = await probeCluster(access, { signal, logger: context.logger });
+    const probed = await probeCluster(access, { signal, logger: context.logger });
+    const view = await confirmQuorum(access, probed, signal);
     return { kind: 'running', view, access, next: await detectNewHistory(catalog, access, view, { signal, now }) };
   } catch (error) {
     context.signal.throwIfAborted();

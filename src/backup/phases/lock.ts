@@ -2,6 +2,7 @@
 import { detectGeneration } from '../../catalog/history/generations.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { notesOf } from '../../etcd/cluster/cluster-view.ts';
+import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { isMajorityDown } from '../../etcd/cluster/presence.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -41,9 +42,11 @@ export async function probeAndLock(run: BackupRun): Promise<ClusterView> {
  * have taken a backup, which would look as if the history had moved back.
  */
 export async function probeAgainIfStale({ access, lock, context }: BackupRun, catalog: Catalog, view: ClusterView): Promise<ClusterView> {
-  const mayBeStale = lock.waitedFor !== undefined || detectGeneration(catalog, observedClusterOf(view)).kind === 'new';
+  const looksNew = (probed: ClusterView): boolean => detectGeneration(catalog, observedClusterOf(probed)).kind === 'new';
+  const mayBeStale = lock.waitedFor !== undefined || looksNew(view);
   if (!mayBeStale) return view;
   const fresh = await probeCluster(access, { signal: context.signal, logger: context.logger });
   lock.requireCluster(fresh.clusterId);
-  return fresh;
+  // Only the quorum tells a restored cluster from a lagging survivor.
+  return looksNew(fresh) ? confirmQuorum(access, fresh, context.signal) : fresh;
 }

@@ -14,21 +14,14 @@ export async function confirmQuorum(access: ClusterAccess, view: ClusterView, si
   const voters = view.members.flatMap(({ status }) => status ?? []).filter(isVoter);
   const settled = new AbortController();
   const stop = AbortSignal.any([signal, settled.signal]);
-  const reads = voters.map(({ endpoint }) => requireQuorumAt(access, endpoint, stop));
-  const quorum = await Promise.any(reads).then(
-    () => true,
-    () => false,
+  const reads = voters.map(({ endpoint }) => withMember(access, endpoint, (client) => client.linearizableRead(stop)));
+  const failures = await Promise.any(reads).then(
+    () => [],
+    ({ errors }: AggregateError) => errors.map(memberErrorOf),
   );
   settled.abort();
   signal.throwIfAborted();
-  return { ...view, quorum };
-}
-
-async function requireQuorumAt(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<void> {
-  try {
-    await withMember(access, endpoint, (client) => client.linearizableRead(signal));
-  } catch (error) {
-    // Other errors, such as missing credentials, do not contradict the reported leader.
-    if (NO_QUORUM_CODES.has(memberErrorOf(error).code)) throw error;
-  }
+  // Other errors, such as missing credentials, do not contradict the reported leader.
+  const isLost = failures.some(({ code }) => NO_QUORUM_CODES.has(code));
+  return { ...view, quorum: !isLost };
 }
