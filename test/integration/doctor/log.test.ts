@@ -69,7 +69,9 @@ test('a member with a damaged WAL and a member of a different cluster are named,
     () => rejectingPeers(m1) === 1 && rejectingPeers(m3) === 2,
     () => `no cluster ID mismatch was logged:\n${m3.output().slice(-4_000)}`,
   );
+  // Only the end of the output is kept. The rejections would soon displace the first lines, which have the member's name.
+  const [logOfM1, logOfM3] = [m1.output(), m3.output()];
   const found = { code: 15, verdict: 'bad', findings: [['other-cluster', 'm3', replace]] };
-  expect(await explain(m1.output())).toEqual({ ...found, members: ['m1'] });
-  expect(await explain(m3.output())).toEqual({ ...found, members: ['m3'] });
+  expect(await explain(logOfM1)).toEqual({ ...found, members: ['m1'] });
+  expect(await explain(logOfM3)).toEqual({ ...found, members: ['m3'] });
 });
