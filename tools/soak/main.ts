@@ -4,6 +4,7 @@
  * cluster's data. The seed determines the faults and their durations; how they overlap depends on the host.
  */
 import { readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
@@ -13,7 +14,7 @@ import { soakAdvice } from './advice.ts';
 import { saveDaemonLog } from './daemon-log.ts';
 import { soakDamage } from './damage/soak.ts';
 import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts';
-import { LANES, sleep, runLane } from './faults.ts';
+import { LANES, runLane } from './faults.ts';
 import { compareRevisions, collectHashes, untilRecorded } from './revision-hashes.ts';
 import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
 
@@ -62,13 +63,10 @@ async function main(options: Options): Promise<boolean> {
   const { minutes, seed, everySeconds, lanes } = options;
   const everyMs = everySeconds * 1_000;
   printTitle(`Soak test of ${minutes} minutes with a backup every ${everySeconds} s; reproduce with --seed ${seed}`);
-  const interrupted = new AbortController();
-  process.once('SIGINT', () => interrupted.abort());
-  process.once('SIGTERM', () => interrupted.abort());
   await using testbed = await createTestbed(everySeconds, minutes * 60_000 + 20 * 60_000);
   const writer = testbed.cluster.writer({ perSecond: 50 });
   const failed = new AbortController();
-  const signal = AbortSignal.any([interrupted.signal, failed.signal, AbortSignal.timeout(minutes * 60_000)]);
+  const signal = AbortSignal.any([failed.signal, AbortSignal.timeout(minutes * 60_000)]);
   const fromMs = Date.now();
   // No restore can reach a point in time before the first backup.
   await untilRecorded(testbed, 1n);
@@ -81,7 +79,7 @@ async function main(options: Options): Promise<boolean> {
   const hashes = await collecting;
   const toMs = Date.now();
   printTitle('Fault injection has stopped; waiting for the last backups');
-  await sleep(2 * everyMs, interrupted.signal);
+  await delay(2 * everyMs);
   await writer.stop();
   printTitle('Rebuilding revisions from the change log');
   const { equal, inGaps, violations } = await compareRevisions(testbed, hashes);
@@ -132,5 +130,6 @@ try {
   }
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);
-  process.exitCode = 1;
+  // The writer and the other faults may still run. The watchdog ends their servers.
+  process.exit(1);
 }
