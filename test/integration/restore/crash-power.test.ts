@@ -5,7 +5,8 @@ import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { newCluster, parseInitialCluster } from '../../../src/restore-build/identity.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore-build/directory/wal.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { DiskModel, traceCalls, type Call, type DiskState } from '../../support/stores/power-loss.ts';
+import { DiskModel, type DiskState } from '../../support/stores/power-loss.ts';
+import { traceCalls, type Call } from '../../support/strace.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import type { BuildSpec, BuildReport } from './build-child.ts';
 
