@@ -9,6 +9,7 @@ export interface Call {
   /** Numbers and flags as strace prints them, without the strings. */
   readonly numbers: readonly string[];
   readonly strings: readonly Buffer[];
+  /** Negative if the call failed or did not return. */
   readonly result: number;
   readonly phase: 'begin' | 'end';
   /** The start and end of one call share this ID. */
@@ -85,11 +86,12 @@ function parseCall(text: string, phase: Call['phase'], id: number): Call {
     throw new Error(`strace truncated a string argument of ${name}`);
   const strings = pieces.filter((_, index) => index % 2 === 1).map((piece) => Buffer.from(piece.replaceAll('\\x', ''), 'hex'));
   const numbers = pieces.filter((_, index) => index % 2 === 0).flatMap((piece) => piece.split(',').map((word) => word.trim()));
+  const result = rest.slice(end).replace(/^\)\s*= /, '');
   return {
     name,
     numbers: numbers.filter((word) => word !== ''),
     strings,
-    result: Number.parseInt(rest.slice(end).replace(/^\)\s*= /, ''), 10),
+    result: result.startsWith('?') ? -1 : Number.parseInt(result, 10),
     phase,
     id,
   };

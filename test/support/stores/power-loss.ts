@@ -9,7 +9,7 @@
  * Systems Are Not Created Equal", OSDI 2014.
  */
 import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, normalize } from 'node:path';
 import type { Call } from '../strace.ts';
 
 interface FileNode {
@@ -92,6 +92,7 @@ export class DiskModel {
   /** @returns whether the call may have changed what the disk holds */
   apply(call: Call): boolean {
     if (call.name === 'fsync' || call.name === 'fdatasync') return this.#sync(call);
+    if (call.name === 'close') return this.#close(call);
     if (call.phase === 'begin' || call.result < 0) return false;
     const { name, numbers, strings, result } = call;
     const [first = Buffer.alloc(0), second = Buffer.alloc(0)] = strings;
@@ -100,10 +101,7 @@ export class DiskModel {
       case 'open':
       case 'openat':
       case 'creat':
-        return this.#open(first.toString(), name === 'creat' ? 'O_CREAT|O_TRUNC' : numbers.join(','), result);
-      case 'close':
-        this.#descriptors.delete(descriptor);
-        return false;
+        return this.#open(pathOf(first), name === 'creat' ? 'O_CREAT|O_TRUNC' : numbers.join(','), result);
       case 'write':
       case 'writev':
       case 'pwrite64':
@@ -113,26 +111,26 @@ export class DiskModel {
         return this.#truncate(this.#descriptors.get(descriptor)?.node, Number(numbers[1]));
       case 'mkdir':
       case 'mkdirat':
-        return this.#change(first.toString(), newDirectory());
+        return this.#change(pathOf(first), newDirectory());
       case 'link':
       case 'linkat':
-        return this.#change(second.toString(), this.#find(first.toString()));
+        return this.#change(pathOf(second), this.#sourceOf(pathOf(first), pathOf(second)));
       case 'unlink':
       case 'unlinkat':
       case 'rmdir':
-        return this.#change(first.toString(), undefined);
+        return this.#change(pathOf(first), undefined);
       case 'rename':
       case 'renameat':
       case 'renameat2': {
-        const [from, to] = [first.toString(), second.toString()];
-        const node = this.#find(from);
+        const [from, to] = [pathOf(first), pathOf(second)];
+        const node = this.#sourceOf(from, to);
         if (dirname(from) === dirname(to)) return this.#change(to, node, basename(from));
         // A rename between two directories is not guaranteed to be atomic on disk.
         const added = this.#change(to, node);
         return this.#change(from, undefined) || added;
       }
       default:
-        if (this.#descriptors.has(descriptor) || strings.some((path) => this.#names(path.toString()) !== undefined))
+        if (this.#descriptors.has(descriptor) || strings.some((path) => this.#names(pathOf(path)) !== undefined))
           throw new Error(`the replay does not model the system call ${name}`);
         return false;
     }
@@ -140,13 +138,19 @@ export class DiskModel {
 
   #open(path: string, flags: string, descriptor: number): boolean {
     this.#descriptors.delete(descriptor);
-    const known = this.#find(path);
-    const created = known === undefined && flags.includes('O_CREAT') && this.#names(path) !== undefined;
-    const node = created ? this.#newFile(Buffer.alloc(0)) : known;
-    if (node === undefined) return false;
+    const isOutside = path !== this.#root && this.#names(path) === undefined;
+    if (isOutside) return false;
+    const created = flags.includes('O_CREAT') && this.#find(path) === undefined;
+    const node = created ? this.#newFile(Buffer.alloc(0)) : this.#require(path);
     this.#descriptors.set(descriptor, { node, offset: 0 });
     if (created) return this.#change(path, node);
     return flags.includes('O_TRUNC') && this.#truncate(node, 0);
+  }
+
+  /** Linux releases the descriptor early, and even if close fails. Another thread may get it before close returns. */
+  #close({ phase, numbers }: Call): boolean {
+    if (phase === 'begin') this.#descriptors.delete(Number(numbers[0]));
+    return false;
   }
 
   #write({ name, numbers, strings, result }: Call): boolean {
@@ -194,7 +198,9 @@ export class DiskModel {
       node.durable = bytes!;
       node.durableVersion = version;
     } else {
-      for (const change of changes) put(node.durable, change);
+      // A sync that started later may have returned already.
+      const stillPending = changes.filter((change) => node.pending.includes(change));
+      for (const change of stillPending) put(node.durable, change);
       node.pending = node.pending.filter((change) => !changes.includes(change));
     }
     return true;
@@ -202,12 +208,24 @@ export class DiskModel {
 
   #change(path: string, node: Node | undefined, leaves?: string): boolean {
     const names = this.#names(path);
-    const parent = names === undefined ? undefined : this.#find(dirname(path));
+    const parent = names === undefined ? undefined : this.#require(dirname(path));
     if (parent?.kind !== 'folder') return false;
     const change = { name: names!.at(-1)!, node, leaves };
     put(parent.now, change);
     parent.pending.push(change);
     return true;
+  }
+
+  /** Returns what a link or a rename puts at `to`, or undefined if that is outside the root. */
+  #sourceOf(from: string, to: string): Node | undefined {
+    return this.#names(to) === undefined ? undefined : this.#require(from);
+  }
+
+  /** To skip a call on an unknown path would make a gap in the replay look like lost data. */
+  #require(path: string): Node {
+    const node = this.#find(path);
+    if (node === undefined) throw new Error(`the replay does not know ${path}, but a system call on it succeeded`);
+    return node;
   }
 
   #find(path: string): Node | undefined {
@@ -249,6 +267,10 @@ export function materialize(state: DiskState, directory: string): void {
     if (bytes === null) mkdirSync(join(directory, path));
     else writeFileSync(join(directory, path), bytes);
   }
+}
+
+function pathOf(argument: Buffer): string {
+  return normalize(argument.toString()).replace(/\/$/, '');
 }
 
 function newDirectory(): DirectoryNode {
