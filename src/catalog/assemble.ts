@@ -5,6 +5,7 @@ import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 import { generationsOf } from './history/generations.ts';
 import { withImportTimes } from './history/import-times.ts';
+import { withLaggingMarked } from './history/lagging.ts';
 import { evaluateDifference, namedMembers } from './majority.ts';
 import { sortByDataAge } from './history/order.ts';
 import { sameLineages, seamsOf } from './history/seams.ts';
@@ -49,7 +50,9 @@ function combineBackups(
   const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
   const records = successionsOf({ acceptances: sorted });
   const dated = sortByDataAge(withImportTimes(withSameLineages(found)), (backup) => records.some((each) => isAfterRecovery(backup, each)));
-  const backups = records.length === 0 ? dated : dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
+  const withSuperseders =
+    records.length === 0 ? dated : dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
+  const backups = withLaggingMarked(withSuperseders);
   const generations = generationsOf(backups, sorted);
   return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
 }

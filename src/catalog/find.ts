@@ -19,7 +19,7 @@ const MAX_LISTED_CANDIDATES = 5;
  * - an ID or an ID prefix.
  * - `latest`: the newest backup with a verified copy, or else the newest with an intact copy. Newest is by time,
  *   because a restore takes the cluster back to a lower revision. Imported backups count only if there are no others,
- *   and backups of a superseded cluster never do.
+ *   and backups of a superseded cluster or a lagging survivor never do.
  * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
  *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
  *   scheduled for 10:00.
@@ -85,7 +85,7 @@ export function unsignedBackups({ backups, oddities }: Pick<Catalog, 'backups' |
 }
 
 function newestOf(backups: readonly Backup[], catalog: Catalog, period: string): Backup {
-  const counting = backups.filter(({ supersededBy }) => supersededBy === undefined);
+  const counting = backups.filter(({ supersededBy, behind }) => supersededBy === undefined && behind === undefined);
   const found =
     counting.findLast(({ copies }) => copies.some(({ verified }) => verified)) ?? counting.findLast(({ state }) => state !== 'damaged');
   if (found !== undefined) return found;

@@ -17,7 +17,7 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   const seams = catalog.seams.filter(({ accepted }) => !accepted).map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
   return {
     backups,
-    pins: [...held, ...needed, ...recoveryPins(catalog, store), ...divergencePins(catalog)],
+    pins: [...held, ...needed, ...recoveryPins(catalog, store), ...laggingPins(catalog, store), ...divergencePins(catalog)],
     generations: catalog.generations,
     seams,
   };
@@ -40,6 +40,17 @@ function recoveryPins(catalog: Catalog, store: string): { readonly id: string; r
     ...undecided.map(({ id }) => ({ id, reason: 'a recovery is contested (see accept-cluster)' })),
     ...lastCounting.map(({ id }) => ({ id, reason: 'the last verified backup before a recovery' })),
   ];
+}
+
+/** The backups of a lagging survivor must not push out the one with the newest data. */
+function laggingPins({ backups, generations }: Catalog, store: string): { readonly id: string; readonly reason: string }[] {
+  const verified = backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.verified));
+  return generations.flatMap(({ lineage, released }) => {
+    const own = verified.filter(({ manifest, supersededBy }) => manifest.lineage === lineage && supersededBy === undefined);
+    const newest = own.findLast(({ behind }) => behind === undefined);
+    if (released || newest === undefined || newest === own.at(-1)) return [];
+    return { id: newest.id, reason: 'the last verified backup before those of a lagging member' };
+  });
 }
 
 /** Any backup may be the last one with the correct data, or the evidence for it. */

@@ -64,6 +64,8 @@ export interface Backup {
   readonly suspect: string | undefined;
   /** The ID of the cluster that counts instead of the one that took this backup. Such a backup is used only by its ID. */
   readonly supersededBy?: string | undefined;
+  /** The ID of an earlier, verified backup of this generation with a higher revision. Such a backup is used only by its ID. */
+  readonly behind?: string | undefined;
   /** Set if members had different data, and the backup has the data of a majority of the voters. */
   readonly difference?: Difference;
   /** The proof from the manifest, or from a later hash comparison with the members. */

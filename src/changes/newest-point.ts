@@ -11,7 +11,7 @@ export interface NewestPoint {
 
 /** Whether a backup shows what its cluster had, even if it was never verified. */
 export function holdsHistory(backup: Backup): boolean {
-  return !isImported(backup) && backup.suspect === undefined && backup.state !== 'damaged';
+  return !isImported(backup) && backup.suspect === undefined && backup.behind === undefined && backup.state !== 'damaged';
 }
 
 /** The cluster may be superseded. */

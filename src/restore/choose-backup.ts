@@ -34,7 +34,7 @@ const HOUR_MS = 3_600_000;
 const MAX_LISTED = 3;
 
 /**
- * An imported, superseded, suspect or unverified backup is chosen only if the user specifies its ID.
+ * An imported, superseded, lagging, suspect or unverified backup is chosen only if the user specifies its ID.
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
@@ -71,6 +71,8 @@ function defectOf(backup: Backup): string | undefined {
   if (isImported(backup)) return 'it was imported';
   if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
+  if (backup.behind !== undefined)
+    return `its revision ${backup.manifest.revision} is lower than that of the earlier backup ${backup.behind}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;
   if (backup.manifestsDiffer === true) return 'its manifest differs between the stores';
   const failed = backup.copies.find(({ check }) => check?.outcome === 'failed')?.check;

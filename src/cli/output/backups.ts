@@ -103,6 +103,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
     ...pick(backup, 'state', 'held', 'suspect', 'unasked', 'proof'),
     ...(backup.pruned && { pruned: backup.pruned }),
     ...(backup.supersededBy === undefined ? {} : { supersededBy: backup.supersededBy }),
+    ...(backup.behind === undefined ? {} : { behind: backup.behind }),
     ...(backup.difference === undefined ? {} : { remark: backup.difference.remark }),
     unproved: (proof === undefined && manifest.unproved) || null,
     copies: copies.map((copy) => ({
@@ -150,7 +151,9 @@ function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', str
 
 /** Lists problems in the catalog that the operator should know about. */
 export function catalogNotes({ cluster, backups, generations, seams, oddities, unreachable }: Catalog): string[] {
-  const accept = `if this is the right cluster: ${command('etcd-warden', 'accept-cluster', '--cluster', cluster)}`;
+  const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
+  const accept = `if this is the right cluster: ${acceptCommand}`;
+  const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
     ...unsignedNote({ backups, oddities }),
@@ -177,9 +180,10 @@ export function catalogNotes({ cluster, backups, generations, seams, oddities, u
     ),
     ...seams
       .filter(({ accepted }) => !accepted)
-      .map(
-        ({ id }) =>
-          `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
+      .map(({ id }) =>
+        newerData.get(id) !== undefined
+          ? `${id} has a lower revision than the earlier backup ${newerData.get(id)}, so it is used only by its ID. To let retention remove it once the cluster works again: ${acceptCommand}`
+          : `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
       ),
     ...backups.flatMap((backup) => uncertainTimeText(backup) ?? []),
   ];

@@ -62,10 +62,11 @@ export async function readGenerationLoss(stored: StoredData, newest: Backup, sig
 /** At a seam, it is unknown whether a backup continues the one before it. */
 function backupsBeforeSeams({ seams, backups }: Catalog): Backup[] {
   const open = seams.filter(({ accepted }) => !accepted);
-  return open.flatMap(
+  const before = open.flatMap(
     ({ lineage, asOfMs }) =>
       backups.findLast((each) => holdsHistory(each) && each.manifest.lineage === lineage && each.asOfMs < asOfMs) ?? [],
   );
+  return [...new Set(before)];
 }
 
 type ClusterStores = Omit<ListedStores, 'catalog'> & { readonly cluster: string };

@@ -29,7 +29,8 @@ export async function openMember(
 
 /** Lists the usable backups, newest first. */
 function basesIn(inputs: BackupInputs, context: JobContext): StoredBase[] {
-  const backups = inputs.catalog?.backups.filter(isEligible) ?? [];
+  // The log of a lagging member may continue no backup but its own.
+  const backups = inputs.catalog?.backups.filter((backup) => isEligible({ ...backup, behind: undefined })) ?? [];
   return backups.toReversed().map(({ id, manifest }) => ({
     id,
     clusterId: manifest.clusterId,

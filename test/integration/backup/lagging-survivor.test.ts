@@ -9,6 +9,7 @@ describe('a survivor that is behind the newest backup', () => {
   let store: string;
   let cluster: Cluster;
   let atSurvivor: string[];
+  let newest: string;
 
   beforeEach(async () => {
     store = temporaryDirectory('lagging-survivor');
@@ -17,8 +18,9 @@ describe('a survivor that is behind the newest backup', () => {
     const [survivor, other] = await cluster.followers();
     await cluster.isolate(survivor!);
     await cluster.etcdctl(['put', 'missed', 'x'], { endpoints: [leader.endpoint] });
-    const backup = await runInProcess(['backup', '--endpoints', leader.endpoint, '--no-discover', '--to', store]);
+    const backup = await runInProcess(['backup', '--endpoints', leader.endpoint, '--no-discover', '--to', store, '--json']);
     if (backup.code !== 0) throw new Error(backup.stderr);
+    newest = backup.json<{ id: string }>().id;
     await Promise.all([leader, other!].map((member) => member.kill('SIGKILL')));
     atSurvivor = ['--endpoints', survivor!.endpoint, '--request-timeout', '2s', '--json'];
   });
@@ -32,6 +34,25 @@ describe('a survivor that is behind the newest backup', () => {
     const backup = await runInProcess(['backup', '--to', store, '--no-coordinate', ...atSurvivor]);
     expect(backup.stdout).toContain('the member may just be lagging');
     expect(backup.code).toBe(0);
+  });
+
+  test('does not hide that backup with its own, even after it was accepted', async () => {
+    const backUp = (...flags: string[]) => runInProcess(['backup', '--to', store, '--no-coordinate', ...atSurvivor, ...flags]);
+    const lagging = (await backUp()).json<{ id: string }>().id;
+
+    const plan = await runInProcess(['restore', '--latest', '--plan', '--from', store, ...atSurvivor]);
+    expect.soft(plan.json()).toMatchObject({
+      newest: { sources: [{ kind: 'backup', name: newest, newest: true }, { kind: 'member' }] },
+      notes: expect.arrayContaining([expect.stringContaining(lagging)]),
+    });
+
+    const accepted = await backUp('--accept-cluster');
+    expect.soft(accepted.json()).toMatchObject({ loss: { verdict: 'lost', givenUp: [{ name: newest }] } });
+
+    const prune = await runInProcess(['prune', '--from', store, '--keep-last', '1']);
+    expect(prune.code, prune.stderr).toBe(0);
+    const missed = await runInProcess(['get', 'latest', 'missed', '--raw', '--from', store]);
+    expect(missed.stdout, missed.stderr).toBe('x');
   });
 
   test('gives accept-cluster nothing to record', async () => {

@@ -1,0 +1,26 @@
+/**
+ * Finds backups that have older data than an earlier backup. Without quorum, a member that missed writes is still backed
+ * up. Its backup is a seam, so it is sorted by its time, after the backup that has those writes.
+ */
+import type { Backup } from '../types.ts';
+
+/**
+ * Sets `behind`.
+ * @param backups oldest first
+ */
+export function withLaggingMarked(backups: readonly Backup[]): Backup[] {
+  const lineagesWithSeam = new Set<string>();
+  const newestByLineage = new Map<string, Backup>();
+  return backups.map((backup) => {
+    const { lineage, revision, history } = backup.manifest;
+    if (history?.relation === 'unknown') lineagesWithSeam.add(lineage);
+
+    const newest = newestByLineage.get(lineage);
+    const hasLowerRevision = newest !== undefined && BigInt(revision) < BigInt(newest.manifest.revision);
+    if (hasLowerRevision && lineagesWithSeam.has(lineage)) return { ...backup, behind: newest.id };
+
+    const isRestorable = backup.supersededBy === undefined && backup.copies.some(({ verified }) => verified);
+    if (isRestorable) newestByLineage.set(lineage, backup);
+    return backup;
+  });
+}
