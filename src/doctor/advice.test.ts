@@ -80,6 +80,15 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(step?.notes).toEqual([`the newest available data: ${newest.why}`, expect.stringMatching(/--lost m2,m3$/)]);
   });
 
+  test('a backup is not called the only source if no member could be compared', () => {
+    const best = { kind: 'backup', name: 'B', place: 'disk', clusterId: 'a', revision: '4', time: undefined, doubts: [] } as const;
+    const newest = { sources: [best], best, open: [], why: 'the backup B is the only source' };
+    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-2);
+    expect(step?.notes?.[0]).toBe(
+      'the newest data that was found: the backup B. No member could be compared, and their disks may have newer data',
+    );
+  });
+
   test('starting etcd is a manual step if the platform is unknown', () => {
     expect(stepLines({ view })[0]).toBe('! start member m2 @ m2 (10.0.0.2)');
   });

@@ -27,10 +27,11 @@ export function candidatesText(
 ): Text {
   const backup = sources.find(({ kind }) => kind === 'backup');
   const isMember = best?.kind === 'member' || best?.kind === 'disk';
+  const otherCheck = hasDisks ? 'compare its disk as shown below' : `check with \`${warden('status')}\``;
   return [
     `This plan uses the newest data that was found: ${why}.`,
     unknown !== undefined &&
-      `warning: could not tell whether members are running: ${unknown}. A running member may have newer data: check with \`${warden('status')}\` before you stop anything.`,
+      `warning: a running member may have newer data: ${unknown}. Before you stop anything, name its client URL with --endpoints, or ${otherCheck}.`,
     open.map(({ name, place }) => [
       `warning: the disk of ${name} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',
@@ -141,7 +142,16 @@ export function candidatesJson({ sources, best, why, unknown }: RankedSources): 
     why,
     ...(unknown === undefined ? {} : { unknown }),
     sources: sources.map(
-      ({ disk: _disk, foreign: _foreign, reported: _reported, reconstructed: _reconstructed, doubts, unfit = false, ...facts }) => ({
+      ({
+        disk: _disk,
+        foreign: _foreign,
+        reported: _reported,
+        reconstructed: _reconstructed,
+        applied: _applied,
+        doubts,
+        unfit = false,
+        ...facts
+      }) => ({
         ...nullable({
           host: undefined,
           term: undefined,

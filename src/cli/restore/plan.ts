@@ -7,6 +7,7 @@ import type { Platform } from '../../platform/platform-table.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { chooseData } from '../../restore/candidates/choose.ts';
 import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
+import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
 import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
 import { STAGING_DIR } from '../../restore-build/paths.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
@@ -42,14 +43,13 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
   const applier = { ...etcdFor(undefined, settings, context.config.stateDir), ...salvageOf(invocation) };
   const search = { ...searchOptionsOf(invocation), applier };
   const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
-  const { ranked } = choice;
-  const memberData = { best: ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
+  const memberData = { best: choice.ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
   if (choice.kind === 'elsewhere') {
     const { json, ...result } = planElsewhere(call, choice.ranked, choice.best);
     return { ...result, json: { ...remoteDataJson(memberData), ...(json as object) } };
   }
   const { options } = choice;
-  if (noBackupError !== undefined && !('member' in options.source)) throw withUnfitDisks(noBackupError, ranked);
+  if (noBackupError !== undefined && !('member' in options.source)) throw withUnfitDisks(noBackupError, choice.ranked);
   const { prepared, plan, preview } = await runPlan(
     options,
     inputs,
@@ -66,6 +66,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
     },
     context,
   );
+  const ranked = choice.ranked && withUncomparedPeers(choice.ranked, prepared.running.found.peers, prepared.clusterIds);
   const compared = preview && previewResult('summary', invocation, preview, inputs);
   return {
     json: {

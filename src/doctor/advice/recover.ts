@@ -4,7 +4,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { describeSource } from '../../restore/candidates/rank.ts';
+import { describeSource, isSurvivor } from '../../restore/candidates/rank.ts';
 import type { Step } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
@@ -53,11 +53,16 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
   ];
 }
 
-/** Data is called the newest, or the only source, only if all stores were searched. */
+/** Data is called the newest, or the only source, only if all stores and a member were searched. */
 function newestDataNotes({ newest, unsearched }: AdviceFacts): string[] {
   if (newest === undefined) return [];
-  if (unsearched === undefined || newest.best === undefined) return [`the newest available data: ${newest.why}`];
-  return [`the newest data that was found: ${describeSource(newest.best)}. A backup may be newer: ${unsearched}`];
+  const { best, sources, why } = newest;
+  if (best !== undefined && unsearched !== undefined)
+    return [`the newest data that was found: ${describeSource(best)}. A backup may be newer: ${unsearched}`];
+  const hasOnlyStoredData = best !== undefined && !sources.some(isSurvivor);
+  if (hasOnlyStoredData)
+    return [`the newest data that was found: ${describeSource(best)}. No member could be compared, and their disks may have newer data`];
+  return [`the newest available data: ${why}`];
 }
 
 /** @param unit `NAMESPACE/NAME`, whose namespace may be unknown */

@@ -47,7 +47,9 @@ export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: r
   const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
   if (newest === undefined) return [];
   const { id, manifest, asOfMs, copies } = newest;
-  const common = { name: id, clusterId: manifest.clusterId, doubts: [], place: copies.map(({ store }) => store).join(', ') };
+  // An isolated member can raise its term without any entry. Its backup has no proof.
+  const applied = { index: manifest.history?.raftIndex, term: manifest.proof === undefined ? undefined : manifest.raftTerm };
+  const common = { name: id, clusterId: manifest.clusterId, applied, doubts: [], place: copies.map(({ store }) => store).join(', ') };
   const revision = BigInt(manifest.revision);
   const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
     ({ kind }) => kind === 'changes',

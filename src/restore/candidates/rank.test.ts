@@ -37,6 +37,13 @@ describe('the newest data', () => {
     expect(best(backup(140), disk('m1', 5, 160, { waiting: 50 }))).toBe('m1');
   });
 
+  test('is a backup whose last raft entry the member lacks, however many entries that member has not applied', () => {
+    const stored = backup(140, { applied: { term: '5', index: '150' } });
+    expect(best(stored, disk('lagging', 5, 149, { waiting: 45 }))).toBe('B');
+    expect(best(stored, disk('cut-off leader', 4, 900, { waiting: 800 }))).toBe('B');
+    expect(best(stored, disk('current', 5, 150, { waiting: 45 }))).toBe('current');
+  });
+
   test('is a backup plus the change log, if the disks are behind the change log', () => {
     expect(rankSources([backup(90), backup(130, { kind: 'changes' }), disk('m1', 5, 99)]).best?.kind).toBe('changes');
   });

@@ -47,7 +47,7 @@ function lastWrittenMs(source: DataSource): number {
   return source.kind === 'member' ? Infinity : timeOf(source);
 }
 
-function isSurvivor({ kind }: DataSource): boolean {
+export function isSurvivor({ kind }: DataSource): boolean {
   return kind === 'member' || kind === 'disk';
 }
 
@@ -55,7 +55,13 @@ function isSurvivor({ kind }: DataSource): boolean {
 function isAhead(survivor: DataSource | undefined, stored: DataSource | undefined): boolean {
   if (survivor === undefined || stored === undefined) return survivor !== undefined;
   if (survivor.clusterId !== stored.clusterId) return survivor.kind === 'member' || timeOf(survivor) > timeOf(stored);
-  return BigInt(survivor.revision ?? 0) + BigInt(survivor.waiting ?? 0) >= BigInt(stored.revision ?? 0);
+  const unapplied = hasMissedEntries(survivor, stored) ? 0 : (survivor.waiting ?? 0);
+  return BigInt(survivor.revision ?? 0) + BigInt(unapplied) >= BigInt(stored.revision ?? 0);
+}
+
+/** The end of such a log is either in the backup too, or was never committed, as on a leader that was cut off. */
+function hasMissedEntries({ term, index }: DataSource, { applied }: DataSource): boolean {
+  return compare(term, applied?.term) < 0 || compare(index, applied?.index) < 0;
 }
 
 function timeOf(source: DataSource | undefined): number {

@@ -23,6 +23,8 @@ export interface DataSource {
   readonly revision: string | undefined;
   /** The number of log entries that are not yet applied to the database. */
   readonly waiting?: number | undefined;
+  /** For stored data: the last raft entry that the backup contains. */
+  readonly applied?: { readonly index: string | undefined; readonly term: string | undefined } | undefined;
   /** When the cluster had this data, if known. */
   readonly time: string | undefined;
   /** The member ID in hexadecimal. */
@@ -56,6 +58,6 @@ export interface RankedSources {
   readonly why: string;
   /** Disks of different clusters that are newer than the best source. Only an operator can determine whether the cluster was rebuilt. */
   readonly open: readonly DataSource[];
-  /** Why it is unknown whether members are running. They could have newer data, or even a quorum. */
+  /** Why running members may have been missed. They could have newer data, or even a quorum. */
   readonly unknown?: string;
 }

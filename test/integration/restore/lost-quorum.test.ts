@@ -6,6 +6,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import type { PrintedPlan } from '../../support/restore/follow-plan.ts';
+import { run } from '../../support/processes.ts';
+import { WARDEN } from '../../support/run-warden.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -36,6 +38,19 @@ describe('the plan for the latest data', () => {
     const revision = String(await cluster.revision());
     await Promise.all((await cluster.followers()).map((member) => member.kill('SIGKILL')));
     expect(await newestSourceAt(survivor, ['--request-timeout', '2s'])).toMatchObject({ kind: 'member', name: survivor.name, revision });
+  });
+
+  test('warns of a survivor on another host that the endpoints do not name', async () => {
+    await using cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
+    await backUpAndWrite(cluster);
+    const survivor = await cluster.leader();
+    const lost = await cluster.followers();
+    await Promise.all(lost.map((member) => member.kill('SIGKILL')));
+    // A PID namespace hides the survivor's process, and thus its disk.
+    const remote = ['-rpf', '--kill-child', '--mount-proc', process.execPath, WARDEN];
+    const where = ['--from', join(directory, 'store'), '--endpoints', lost[0]!.endpoint, '--data-dir', join(directory, '{member}')];
+    const plan = await run('unshare', [...remote, 'restore', '--latest', '--plan', '--platform', 'plain', ...where]);
+    expect(plan).toContain(`warning: a running member may have newer data: ${survivor.name} accepts connections at its peer URL`);
   });
 
   test('is a rollback to the backup if only a minority is lost', async () => {
