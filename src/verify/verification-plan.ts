@@ -87,7 +87,7 @@ function copiesOn({ backups }: Catalog, store: string): StoredCopy[] {
 }
 
 function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined {
-  return copies.findLast(({ backup }) => !isImported(backup)) ?? copies.at(-1);
+  return copies.findLast(({ backup }) => !isImported(backup) && backup.behind === undefined) ?? copies.at(-1);
 }
 
 /**

@@ -22,7 +22,7 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
   const good = backups.filter(({ suspect, copies }) => suspect === undefined && copies.some(({ verified }) => verified));
   const clusterId = view && hex(view.clusterId);
-  const latest = backupsOfCluster({ ...catalog, backups: good }, clusterId).at(-1);
+  const latest = backupsOfCluster({ ...catalog, backups: good }, clusterId).findLast(({ behind }) => behind === undefined);
   const proved = backups.findLast(isProved);
   const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.lineage).disagreement, view);
   return {

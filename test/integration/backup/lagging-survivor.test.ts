@@ -46,6 +46,11 @@ describe('a survivor that is behind the newest backup', () => {
       notes: expect.arrayContaining([expect.stringContaining(lagging)]),
     });
 
+    const verify = await runInProcess(['verify', 'latest', '--from', store]);
+    expect.soft(verify.stdout).toContain(newest);
+    const status = await runInProcess(['status', '--from', store, ...atSurvivor.filter((flag) => flag !== '--json')]);
+    expect.soft(status.stdout).toContain(`newest verified backup: ${newest}`);
+
     const accepted = await backUp('--accept-cluster');
     expect.soft(accepted.json()).toMatchObject({ loss: { verdict: 'lost', givenUp: [{ name: newest }] } });
 

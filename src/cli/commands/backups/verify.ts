@@ -129,7 +129,8 @@ function selectBackups(catalog: Catalog, store: Store, reference: string | undef
   // A damaged backup counts too. Otherwise a second run would verify an older backup and report success.
   if (reference === undefined || reference === 'latest') {
     const newest = here.findLast((backup) => !isImported(backup)) ?? here.at(-1);
-    return newest === undefined ? [] : [newest];
+    // If that is a lagging member's backup, a restore uses the earlier one.
+    return here.filter((backup) => backup === newest || backup.id === newest?.behind);
   }
   const { id } = findBackup(catalog, reference);
   return here.filter((backup) => backup.id === id);
