@@ -147,7 +147,8 @@ export function candidatesJson({ sources, best, why, unknown }: RankedSources): 
         foreign: _foreign,
         reported: _reported,
         reconstructed: _reconstructed,
-        applied: _applied,
+        uncommitted: _uncommitted,
+        backupIndex: _backupIndex,
         doubts,
         unfit = false,
         ...facts

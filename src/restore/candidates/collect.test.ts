@@ -20,6 +20,7 @@ const DISK: DataSource = {
   index: '900',
   revision: '850',
   waiting: 3,
+  uncommitted: 2,
   time: '2026-11-22T13:00:00.000Z',
   doubts: [],
 };

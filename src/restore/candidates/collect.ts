@@ -47,9 +47,8 @@ export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: r
   const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
   if (newest === undefined) return [];
   const { id, manifest, asOfMs, copies } = newest;
-  // An isolated member can raise its term without any entry. Its backup has no proof.
-  const applied = { index: manifest.history?.raftIndex, term: manifest.proof === undefined ? undefined : manifest.raftTerm };
-  const common = { name: id, clusterId: manifest.clusterId, applied, doubts: [], place: copies.map(({ store }) => store).join(', ') };
+  const backupIndex = manifest.history?.raftIndex;
+  const common = { name: id, clusterId: manifest.clusterId, backupIndex, doubts: [], place: copies.map(({ store }) => store).join(', ') };
   const revision = BigInt(manifest.revision);
   const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
     ({ kind }) => kind === 'changes',
@@ -118,8 +117,8 @@ export function mergeSources(members: readonly DataSource[], disks: readonly Dat
     ...members.map((member) => {
       const own = disks.find((disk) => isOf(disk, member));
       if (own === undefined) return member;
-      const { term, index, waiting, time, disk } = own;
-      return { ...member, term, index, waiting, time, disk };
+      const { term, index, waiting, uncommitted, time, disk } = own;
+      return { ...member, term, index, waiting, uncommitted, time, disk };
     }),
     ...disks.filter((disk) => !members.some((member) => isOf(disk, member))),
   ];
@@ -128,7 +127,7 @@ export function mergeSources(members: readonly DataSource[], disks: readonly Dat
 /** Returns the facts that the table, the ranking and the `--survivor` argument share. */
 export function factsOf(
   found: DataDirectory,
-): Pick<DataSource, 'name' | 'memberId' | 'clusterId' | 'term' | 'index' | 'revision' | 'waiting' | 'time' | 'doubts'> {
+): Pick<DataSource, 'name' | 'memberId' | 'clusterId' | 'term' | 'index' | 'revision' | 'waiting' | 'uncommitted' | 'time' | 'doubts'> {
   const { log, summary, warnings, writtenMs } = found;
   const { index, term } = lastPoint(found);
   const own = summary.members.find(({ id }) => id === log?.memberId);
@@ -140,6 +139,7 @@ export function factsOf(
     index: String(index),
     revision: String(summary.head.revision),
     waiting: log?.entries.length ?? 0,
+    uncommitted: log?.entries.filter((_, offset) => log.first + offset > log.commit).length,
     time: new Date(writtenMs).toISOString(),
     doubts: [
       ...warnings,

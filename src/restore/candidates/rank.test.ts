@@ -38,10 +38,16 @@ describe('the newest data', () => {
   });
 
   test('is a backup whose last raft entry the member lacks, however many entries that member has not applied', () => {
-    const stored = backup(140, { applied: { term: '5', index: '150' } });
+    const stored = backup(140, { backupIndex: '150' });
     expect(best(stored, disk('lagging', 5, 149, { waiting: 45 }))).toBe('B');
-    expect(best(stored, disk('cut-off leader', 4, 900, { waiting: 800 }))).toBe('B');
+    expect(best(stored, disk('cut-off leader', 4, 900, { waiting: 800, uncommitted: 755 }))).toBe('B');
     expect(best(stored, disk('current', 5, 150, { waiting: 45 }))).toBe('current');
+  });
+
+  test('is the change log if a disk reaches it only with entries that were never committed', () => {
+    const stored = [backup(90), backup(105, { kind: 'changes', name: 'change log' })];
+    expect(best(...stored, disk('m1', 5, 130, { waiting: 20, uncommitted: 20 }))).toBe('change log');
+    expect(best(...stored, disk('m1', 5, 130, { waiting: 20, uncommitted: 15 }))).toBe('m1');
   });
 
   test('is a backup plus the change log, if the disks are behind the change log', () => {

@@ -55,13 +55,14 @@ export function isSurvivor({ kind }: DataSource): boolean {
 function isAhead(survivor: DataSource | undefined, stored: DataSource | undefined): boolean {
   if (survivor === undefined || stored === undefined) return survivor !== undefined;
   if (survivor.clusterId !== stored.clusterId) return survivor.kind === 'member' || timeOf(survivor) > timeOf(stored);
-  const unapplied = hasMissedEntries(survivor, stored) ? 0 : (survivor.waiting ?? 0);
-  return BigInt(survivor.revision ?? 0) + BigInt(unapplied) >= BigInt(stored.revision ?? 0);
+  return BigInt(survivor.revision ?? 0) + entriesToCount(survivor, stored) >= BigInt(stored.revision ?? 0);
 }
 
-/** The end of such a log is either in the backup too, or was never committed, as on a leader that was cut off. */
-function hasMissedEntries({ term, index }: DataSource, { applied }: DataSource): boolean {
-  return compare(term, applied?.term) < 0 || compare(index, applied?.index) < 0;
+/** Stored writes were acknowledged. A leader that was cut off has other entries in their place, which were never committed. */
+function entriesToCount({ index, waiting = 0, uncommitted = 0 }: DataSource, { backupIndex }: DataSource): bigint {
+  const commitIndex = BigInt(index ?? 0) - BigInt(uncommitted);
+  const areAllInBackup = commitIndex < BigInt(backupIndex ?? 0);
+  return areAllInBackup ? 0n : BigInt(waiting - uncommitted);
 }
 
 function timeOf(source: DataSource | undefined): number {

@@ -4,7 +4,7 @@ import { WardenError } from '../../errors.ts';
 import { refuseControlCharacters } from '../../restore-build/errors.ts';
 import type { DataSource } from './types.ts';
 
-const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'time'] as const;
+const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'uncommitted', 'time'] as const;
 
 export function formatSurvivorArg(source: Omit<DataSource, 'kind' | 'place'>, dataDir: string): string {
   const facts = { ...source, place: dataDir, host: hostname() };
@@ -21,6 +21,7 @@ export function parseSurvivorArg(text: string): DataSource {
   );
   const [name, location, host] = [values.get('name'), values.get('place'), values.get('host')];
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
+  numbers.push(...['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []));
   if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
     throw new WardenError('usage', `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`, {
       hint: 'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
@@ -37,6 +38,7 @@ export function parseSurvivorArg(text: string): DataSource {
     index: values.get('index'),
     revision: values.get('revision'),
     waiting: Number(values.get('waiting') ?? 0),
+    uncommitted: values.has('uncommitted') ? Number(values.get('uncommitted')) : undefined,
     time: values.get('time'),
     doubts: [],
   };

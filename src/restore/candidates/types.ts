@@ -23,8 +23,10 @@ export interface DataSource {
   readonly revision: string | undefined;
   /** The number of log entries that are not yet applied to the database. */
   readonly waiting?: number | undefined;
-  /** For stored data: the last raft entry that the backup contains. */
-  readonly applied?: { readonly index: string | undefined; readonly term: string | undefined } | undefined;
+  /** How many of those entries the member did not know to be committed. */
+  readonly uncommitted?: number | undefined;
+  /** For stored data: the index of the last raft entry that the backup contains. */
+  readonly backupIndex?: string | undefined;
   /** When the cluster had this data, if known. */
   readonly time: string | undefined;
   /** The member ID in hexadecimal. */

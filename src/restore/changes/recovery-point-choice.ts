@@ -18,6 +18,7 @@ import { firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
+import { dataTimeMs } from '../preview/newer-restore-points.ts';
 import type { LeftOut } from '../../restore-plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
@@ -35,6 +36,8 @@ export interface ChosenRecoveryPoint extends ChosenBackup {
   readonly recoveryPoint: RecoveryPoint | undefined;
   /** The time marks around the requested time, if the user gave a time and there is a change log. */
   readonly timeBracket: TimeBracket | undefined;
+  /** The time by which the cluster had reached the revision of `recoveryPoint`, in epoch ms. */
+  readonly reachedMs?: number | undefined;
   /** The fallback if the backup is damaged. It loses less data than an older backup alone. */
   readonly substitute?: Substitute | undefined;
   /** Set if `--latest` chose a backup, and the change log has newer data. */
@@ -339,6 +342,7 @@ function toRevision(
     ...chosen,
     notes: [...notes, ...(added === undefined ? [] : [added]), ...chosen.notes],
     recoveryPoint: point,
+    reachedMs: point && dataTimeMs(backup, revision, catalog, segments),
     timeBracket: placed,
     substitute: substituteFor(backup, revision, known),
   };
