@@ -29,7 +29,8 @@ export function rankSourcesForPods({ sources: found, unknown }: Pick<RankedSourc
   const stored = sources.find((source) => !isSurvivor(source) && source.unfit !== true);
   const isSaved = (source: DataSource): boolean =>
     isSurvivor(source) && stored !== undefined && compare(source.revision, stored.revision) <= 0;
-  return { ...rankSources(sources.filter((source) => !isSaved(source))), ...(unknown === undefined ? {} : { unknown }) };
+  const ranked = rankSources(sources.filter((source) => !isSaved(source)));
+  return { ...ranked, savedMembers: sources.filter(isSaved), ...(unknown === undefined ? {} : { unknown }) };
 }
 
 /** Logs of different clusters cannot be compared: a restored cluster starts at term 1 again, and the old disks may still exist. */

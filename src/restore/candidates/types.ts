@@ -60,6 +60,8 @@ export interface RankedSources {
   readonly why: string;
   /** Disks of different clusters that are newer than the best source. Only an operator can determine whether the cluster was rebuilt. */
   readonly open: readonly DataSource[];
+  /** For pods: the members that are not in `sources`, because the stores have all of their data. */
+  readonly savedMembers?: readonly DataSource[];
   /** Why running members may have been missed. They could have newer data, or even a quorum. */
   readonly unknown?: string;
 }

@@ -13,7 +13,8 @@ export function withUncomparedPeers(
   peers: readonly PeerObservation[],
   clusterIds: readonly string[],
 ): RankedSources {
-  const compared = new Set(ranked.sources.map(({ name }) => name));
+  const { sources, savedMembers = [] } = ranked;
+  const compared = new Set([...sources, ...savedMembers].map(({ name }) => name));
   // A peer that rejects the client certificate reports no cluster ID.
   const possibleMembers = peers.filter(({ clusterId }) => clusterId === undefined || clusterIds.includes(hex(clusterId)));
   const missed = possibleMembers.filter(({ member }) => !compared.has(member));
