@@ -120,6 +120,19 @@ export interface RevisionClock {
   at(timeMs: number): bigint | undefined;
 }
 
+/**
+ * @param revision the restored revision
+ * @returns the last time at which the cluster is known to have had this data, in ms since the epoch
+ */
+export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalog, segments: readonly Segment[]): number {
+  const { lineage } = backup.manifest;
+  if (isImported(backup) || revision === BigInt(backup.manifest.revision)) return backup.asOfMs;
+  return revisionClock(
+    backups.filter(({ manifest }) => manifest.lineage === lineage),
+    segments.filter((segment) => segment.lineage === lineage),
+  ).reachedMs(revision);
+}
+
 /** @param backups of one lineage, as are `segments` */
 export function revisionClock(
   backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],

@@ -14,11 +14,10 @@ import {
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
 import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { firstRevision } from '../../changes/recovery-window.ts';
+import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
-import { dataTimeMs } from '../preview/newer-restore-points.ts';
 import type { LeftOut } from '../../restore-plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';

@@ -5,7 +5,8 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { readCatalog } from '../../catalog/read.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { dataTimeMs, newerRestorePoints } from './newer-restore-points.ts';
+import { dataTimeMs } from '../../changes/recovery-window.ts';
+import { newerRestorePoints } from './newer-restore-points.ts';
 
 const day = (time: string): string => `2026-11-22T${time}:00.000Z`;
 

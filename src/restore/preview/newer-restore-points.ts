@@ -1,4 +1,4 @@
-/** Determines how old the restored data is, and which newer data could be restored instead. This module is pure. */
+/** Determines which newer data could be restored instead of the chosen data. This module is pure. */
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
@@ -11,19 +11,6 @@ export interface NewerRestorePoint {
   readonly revision: string;
   /** The arguments that follow `etcd-warden restore`. */
   readonly args: readonly string[];
-}
-
-/**
- * @param revision the restored revision
- * @returns the last time at which the cluster is known to have had this data, in ms since the epoch
- */
-export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalog, segments: readonly StoredSegment[]): number {
-  const { lineage } = backup.manifest;
-  if (isImported(backup) || revision === BigInt(backup.manifest.revision)) return backup.asOfMs;
-  return revisionClock(
-    backups.filter(({ manifest }) => manifest.lineage === lineage),
-    segments.filter((segment) => segment.lineage === lineage),
-  ).reachedMs(revision);
 }
 
 /** `etcd-warden list` shows the rest. */

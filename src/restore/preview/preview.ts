@@ -19,7 +19,8 @@ import type { PreparedRestore } from '../prepare.ts';
 import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
 import { compareData, initialProgress, prefixesFirst, type PreviewKey, type ComparisonProgress, restrictedTo } from './compare.ts';
 import { continuesHistory, openData, type OpenedData } from './open-data.ts';
-import { dataTimeMs, type NewerRestorePoint, newerRestorePoints } from './newer-restore-points.ts';
+import { dataTimeMs } from '../../changes/recovery-window.ts';
+import { type NewerRestorePoint, newerRestorePoints } from './newer-restore-points.ts';
 import { EXTERNAL_RESOURCES, resourceName, Tally, type UndoneChanges } from './tally.ts';
 
 export interface PreviewInputs extends RecoveryPointInputs {
