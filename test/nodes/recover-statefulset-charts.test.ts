@@ -60,8 +60,13 @@ test("a pod that cannot start ends the run with etcd's error", async () => {
   await pods.inVolume('etcd-0', 'chmod 600 data/member/snap/db');
 });
 
+test('once the pod can start, the same command continues the recovery, and does not build the data again', async () => {
+  expect(await pods.recover(WITH_IMAGE, PARTIAL)).toMatch(/Continue the recovery .*RECOVERED/);
+  expect((await pods.inVolume('etcd-0', 'ls')).match(/^data\.before-restore-/gm)).toHaveLength(1);
+});
+
 test('a history that fills the quota is compacted, so the cluster accepts writes', async () => {
-  expect(await pods.recover(WITH_IMAGE, PARTIAL)).toMatch(/compacted and defragmented.*RECOVERED/);
+  await expect(pods.etcdctl('get first --rev 2')).rejects.toThrow('required revision has been compacted');
   await cluster.paste(`for round in 1 2 3 4; do ${PUT}; done`);
   expect(await pods.keys('first')).toEqual(['first']);
 });

@@ -13,6 +13,7 @@ import { isEligible } from '../choose-backup.ts';
 import { type DataDirectory, lastPoint, inspectDataDir } from '../../member-data/inspect.ts';
 import { newerRestorePoints } from '../preview/newer-restore-points.ts';
 import { PLACEHOLDER } from '../../restore-build/targets.ts';
+import { isBeforeFirstElection } from './rank.ts';
 import type { DataSource, DiskLocation } from './types.ts';
 
 /**
@@ -81,8 +82,7 @@ export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Prom
     const found = await inspectDataDir(dataDir, walDir, signal);
     const usedBy = await findProcessUsing([dataDir, ...(walDir === undefined ? [] : [walDir])], signal);
     const facts = factsOf(found);
-    // The log in a restored directory starts at term 1. The first leader election increases the term to 2.
-    const isUnused = found.log !== undefined && facts.term === '1';
+    const isUnused = found.log !== undefined && isBeforeFirstElection(facts);
     const newer = newerSchema(found.summary.head);
     return {
       ...common,

@@ -52,6 +52,11 @@ export function isSurvivor({ kind }: DataSource): boolean {
   return kind === 'member' || kind === 'disk';
 }
 
+/** The log in a restored directory starts at term 1. The first leader election increases the term to 2. */
+export function isBeforeFirstElection({ term }: Pick<DataSource, 'term'>): boolean {
+  return term === '1';
+}
+
 /** Revisions are comparable only within one history. Nearly every log entry creates one revision. */
 function isAhead(survivor: DataSource | undefined, stored: DataSource | undefined): boolean {
   if (survivor === undefined || stored === undefined) return survivor !== undefined;

@@ -89,6 +89,21 @@ describe('the content of a volume', () => {
   ])('is %s for data %s', (content, _, found, run) => expect(contentOf(found, run)).toBe(content));
 });
 
+describe('a run whose pods have elected no leader yet', () => {
+  const UNUSED = { term: '1', unfit: true } as const;
+
+  test('is continued, so that --undo still leads to the old data', () => {
+    const pods = three((ordinal) => built(ordinal, UNUSED));
+    expect(recover(STARTED, pods, { replicas: 3 })).toMatchObject({ action: 'resume', again: [] });
+    expect(recover(STARTED, pods)).toMatchObject({ action: 'resume', again: ['start-etcd'] });
+  });
+
+  test('is given up if most volumes have lost its data', () => {
+    const withoutLog = built(1, { ...UNUSED, clusterId: undefined });
+    expect(recover(STARTED, [built(0, UNUSED), withoutLog, pod(2, EMPTY)])).toMatchObject(AFRESH);
+  });
+});
+
 describe('a new run', () => {
   test('asks the next volume after one that is damaged, whose history then does not compete', () => {
     const pods = [withData(0, { index: '990', revision: '890' }), withData(1)];

@@ -6,7 +6,7 @@ import { STOP_STEPS } from './order.ts';
 import { contentOf, findOvertaking, hasChangedSettings, podsWith } from './progress.ts';
 import { settleRivals } from './rivals.ts';
 import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan } from './types.ts';
-import { findTwoHistories, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
+import { findTwoHistories, hasStartableData, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
 
 type Outcome = SetGather | Refusal | SetPlan;
 
@@ -35,7 +35,7 @@ function decideByJournal(facts: SetFacts, run: PastPodRun, pods: readonly PodFac
 function decideLastSteps(facts: SetFacts, run: PastPodRun, pods: readonly PodFacts[]): Outcome | undefined {
   const { command, set } = facts;
   if (command.named !== '' && command.named !== run.rebuild.named) return undefined;
-  const built = podsWith('new', pods, run).filter(usableDiskOf);
+  const built = podsWith('new', pods, run).filter(hasStartableData);
   const working = run.done.includes(RECORD_STEP) ? built.filter(({ isRunning }) => isRunning) : built;
   // The new cluster has had a disaster of its own.
   if (!isMajority(working, pods)) return undefined;

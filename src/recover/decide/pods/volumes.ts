@@ -1,5 +1,5 @@
 /** Compares the volumes of a StatefulSet with each other. */
-import { rankSources } from '../../../restore/candidates/rank.ts';
+import { isBeforeFirstElection, rankSources } from '../../../restore/candidates/rank.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import { command } from '../../../util/quote.ts';
 import { Refusal } from '../refusal.ts';
@@ -13,6 +13,12 @@ export function usableDiskOf({ volume }: PodFacts): DataSource | undefined {
   if (volume.kind !== 'data') return undefined;
   const isUsable = volume.disk.unfit !== true && volume.objection === undefined;
   return isUsable ? volume.disk : undefined;
+}
+
+/** Restored data that was never used is no source for another recovery, but etcd can start on it. */
+export function hasStartableData({ volume }: PodFacts): boolean {
+  if (volume.kind !== 'data' || volume.objection !== undefined) return false;
+  return volume.disk.unfit !== true || isBeforeFirstElection(volume.disk);
 }
 
 export function needsNewPvc({ volume }: Pick<PodFacts, 'volume'>): boolean {

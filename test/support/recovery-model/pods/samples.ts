@@ -20,8 +20,9 @@ export function withData(ordinal: number, facts: Partial<DataSource> = {}, objec
   return pod(ordinal, { kind: 'data', disk, fingerprints: [], objection });
 }
 
+/** New data on which etcd has run. Until the first election, it has term 1 and counts as unfit. */
 export function built(ordinal: number, facts: Partial<DataSource> = {}): PodFacts {
-  return { ...withData(ordinal, { clusterId: 'bb', term: '1', index: '3', ...facts }), moved: [OLD_PATH] };
+  return { ...withData(ordinal, { clusterId: 'bb', term: '2', index: '3', ...facts }), moved: [OLD_PATH] };
 }
 
 export function running(stopped: PodFacts): PodFacts {
