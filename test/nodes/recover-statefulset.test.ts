@@ -54,7 +54,11 @@ describe.each(Object.entries(CHARTS))('recover --statefulset with %s', { concurr
       `${pods.kubectl} wait --for=delete pod ${MEMBERS.join(' ')} --timeout=3m`,
     ]);
     const output = await pods.recover([], { transcript: `statefulset-two-${pods.namespace}` });
-    expect(output).toMatch(/has no quorum.* data data-etcd-2: the database and raft log.*RECOVERED: .* 3 of 3 pods are ready/);
+    expect(output).toMatch(/has no quorum.* data data-etcd-\d: the database and raft log.*RECOVERED: .* 3 of 3 pods are ready/);
+    // Without the sidecar's guard, an empty pod can start and get all data from the third. Either volume is then right.
+    const revisionOn = (claim: string) => Number(new RegExp(`${claim} has revision (\\d+)`).exec(output)?.[1]);
+    const chosen = / data (data-etcd-\d):/.exec(output)![1]!;
+    expect(revisionOn(chosen)).toBeGreaterThanOrEqual(revisionOn('data-etcd-2'));
     for (const member of MEMBERS) expect(await pods.keys('two-', member)).toEqual(expect.arrayContaining(acknowledged));
     expect(await pods.inVolume('etcd-2', 'ls')).toMatch(/^data\.before-restore-/m);
   });
