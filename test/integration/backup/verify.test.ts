@@ -119,12 +119,13 @@ describe('with one cluster', () => {
   });
 
   test('the daemon re-verifies the newest backup on schedule, reports the time in its metrics, and is not ready when the backup is damaged', async () => {
-    await using daemon = await startDaemon({
+    const configWith = (schedule: string) => ({
       clusters: {
-        main: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *', stores: ['disk'] }, verify: { schedule: '* * * * * *' } },
+        main: { endpoints: cluster.endpoints, backup: { schedule, stores: ['disk'] }, verify: { schedule: '* * * * * *' } },
       },
       stores: { disk: { type: 'local', path: join(directory, 'backups') } },
     });
+    await using daemon = await startDaemon(configWith('0 0 1 1 *'));
     const count = (outcome: string): Promise<number | undefined> =>
       daemon.metric('etcd_warden_verifications_total', { outcome, level: 'proved', store: 'disk' });
     await until(
@@ -135,6 +136,12 @@ describe('with one cluster', () => {
     );
     expect(await daemon.metric('etcd_warden_verify_failed')).toBe(0);
     expect((await daemon.get('/readyz')).status).toBe(200);
+    // With a schedule, the daemon replaces a damaged backup at once, and the failure can clear between two polls.
+    daemon.reload(configWith('off'));
+    await until(
+      async () => (await daemon.metric('etcd_warden_backup_next_timestamp_seconds')) === undefined,
+      () => `the schedule is still active:\n${daemon.output()}`,
+    );
     const path = dataObject(join(directory, 'backups'));
     const bytes = readFileSync(path);
     bytes[bytes.length - 100]! ^= 1;
