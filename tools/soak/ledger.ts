@@ -12,6 +12,8 @@ export interface Outage {
 
 export interface ListedBackup {
   readonly timeMs: number;
+  /** When it was finished, if the daemon has logged that. */
+  readonly publishedMs?: number | undefined;
   /** The stores that have a complete copy. */
   readonly stores: readonly string[];
 }
@@ -23,6 +25,8 @@ export interface Ledger {
   readonly everyMs: number;
   readonly outages: readonly Outage[];
   readonly backups: readonly ListedBackup[];
+  /** When the daemon skipped a slot, because the backup of an earlier slot was still running. */
+  readonly skipsMs: readonly number[];
 }
 
 export interface StoreVerdict {
@@ -34,19 +38,23 @@ export interface StoreVerdict {
 }
 
 /**
- * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. A store is excused if
- * it had an outage at any time during the slot.
+ * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. If an unscheduled backup
+ * is running when a slot starts, the daemon takes no second one, so it also serves the slot in which it ends. A store is
+ * excused if it had an outage at any time during the slot.
  */
-export function evaluateSlots({ stores, fromMs, toMs, everyMs, outages, backups }: Ledger): StoreVerdict[] {
+export function evaluateSlots({ stores, fromMs, toMs, everyMs, outages, backups, skipsMs }: Ledger): StoreVerdict[] {
+  const serves = ({ timeMs, publishedMs = timeMs }: ListedBackup, slot: number): boolean => {
+    const isInSlot = (atMs: number): boolean => atMs >= slot && atMs < slot + everyMs;
+    const wasJoined = isInSlot(publishedMs) && !skipsMs.some(isInSlot);
+    return isInSlot(timeMs) || wasJoined;
+  };
   const slots: number[] = [];
   for (let slot = Math.ceil(fromMs / everyMs) * everyMs; slot + everyMs <= toMs; slot += everyMs) slots.push(slot);
   return stores.map((store) => {
     const expected = slots.filter(
       (slot) => !outages.some((outage) => outage.store === store && outage.fromMs < slot + everyMs && outage.toMs > slot),
     );
-    const missing = expected.filter(
-      (slot) => !backups.some(({ timeMs, stores: held }) => timeMs >= slot && timeMs < slot + everyMs && held.includes(store)),
-    );
+    const missing = expected.filter((slot) => !backups.some((backup) => serves(backup, slot) && backup.stores.includes(store)));
     return { store, expected: expected.length, missing };
   });
 }

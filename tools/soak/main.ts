@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { printLine, printTitle } from '../demo/output.ts';
@@ -86,15 +87,23 @@ async function main(options: Options): Promise<boolean> {
   printLine(`${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${violations.length} VIOLATIONS`);
   testbed.findings.push(...violations);
   const backups = await listBackups(testbed);
-  const verdicts = evaluateSlots({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, outages: testbed.outages, backups });
+  const skipsMs = logged(testbed, LOG_MESSAGES.backupSkipped).map(({ atMs }) => atMs);
+  const verdicts = evaluateSlots({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, outages: testbed.outages, backups, skipsMs });
   return report(testbed, verdicts, backups);
 }
 
-async function listBackups({ daemon }: Testbed): Promise<ListedBackup[]> {
-  const result = await runWarden(['list', '--config', daemon.configFile, '--json']);
-  const { backups } = result.json<{ backups: { time: string; copies: { store: string; verified: boolean }[] }[] }>();
-  return backups.map(({ time, copies }) => ({
+function logged({ daemon }: Testbed, wanted: string): { readonly id: unknown; readonly atMs: number }[] {
+  const lines = daemon.log().filter(({ message }) => message === wanted);
+  return lines.map(({ id, time }) => ({ id, atMs: Date.parse(String(time)) }));
+}
+
+async function listBackups(testbed: Testbed): Promise<ListedBackup[]> {
+  const published = new Map(logged(testbed, LOG_MESSAGES.backupPublished).map(({ id, atMs }) => [id, atMs]));
+  const result = await runWarden(['list', '--config', testbed.daemon.configFile, '--json']);
+  const { backups } = result.json<{ backups: { id: string; time: string; copies: { store: string; verified: boolean }[] }[] }>();
+  return backups.map(({ id, time, copies }) => ({
     timeMs: Date.parse(time),
+    publishedMs: published.get(id),
     stores: copies.filter(({ verified }) => verified).map(({ store }) => store),
   }));
 }

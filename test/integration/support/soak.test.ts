@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { evaluateSlots } from '../../../tools/soak/ledger.ts';
 
-const period = { stores: ['disk', 'bucket'], fromMs: 5, toMs: 50, everyMs: 10 };
+const period = { stores: ['disk', 'bucket'], fromMs: 5, toMs: 50, everyMs: 10, skipsMs: [] };
 
 test('the soak test reports a missing backup on a store that was healthy during the slot, and excuses a store that was not', () => {
   const backups = [
@@ -19,4 +19,10 @@ test('the soak test reports a missing backup on a store that was healthy during 
 test('an outage that ends exactly when a slot starts does not excuse that slot', () => {
   const outages = [{ store: 'disk', fromMs: 10, toMs: 20 }];
   expect(evaluateSlots({ ...period, outages, backups: [] })[0]).toEqual({ store: 'disk', expected: 3, missing: [20, 30, 40] });
+});
+
+test('a backup that is running when a slot starts serves that slot, unless the daemon skipped it', () => {
+  const ledger = { ...period, outages: [], backups: [{ timeMs: 18, publishedMs: 22, stores: ['disk'] }] };
+  expect(evaluateSlots(ledger)[0]?.missing).toEqual([30, 40]);
+  expect(evaluateSlots({ ...ledger, skipsMs: [20] })[0]?.missing).toEqual([20, 30, 40]);
 });
