@@ -59,6 +59,8 @@ export interface Comparison {
   readonly violations: readonly string[];
 }
 
+const SHOWN_LOG_CHARS = 20_000;
+
 /** The newest change log segments reach the stores a few seconds after a fault is cleared. */
 export async function untilRecorded({ daemon }: Testbed, revision: bigint): Promise<void> {
   const holds = async (): Promise<boolean> => {
@@ -66,7 +68,7 @@ export async function untilRecorded({ daemon }: Testbed, revision: bigint): Prom
     const { window } = listed.json<{ window?: { last: { revision: string } } }>();
     return window !== undefined && BigInt(window.last.revision) >= revision;
   };
-  await until(holds, `revision ${revision} did not reach a store`, { everyMs: 1_000 });
+  await until(holds, () => `revision ${revision} did not reach a store:\n${daemon.output().slice(-SHOWN_LOG_CHARS)}`, { everyMs: 1_000 });
 }
 
 /** Builds a sample of the revisions, spread over the whole run. */
