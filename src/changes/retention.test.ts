@@ -1,97 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
+import { catalogWith, HOUR, hourly, type Seeded, segment, START, steady } from '../../test/support/backups/timelines.ts';
 import { type Random, seeded } from '../../test/support/random.ts';
-import { generationsOf } from '../catalog/history/generations.ts';
 import { retentionView } from '../catalog/retention-view.ts';
-import type { Backup, Catalog } from '../catalog/types.ts';
+import type { Backup } from '../catalog/types.ts';
 import { applyRetention } from '../retention/apply.ts';
 import { neededBackups, obsoleteSegments } from './retention.ts';
 import { chooseSegments } from './segments/segments.ts';
-import { recoveryWindow } from './recovery-window.ts';
-
-const HOUR = 3_600_000;
-const START = Date.parse('2026-11-01T00:00:00.000Z');
-
-interface Seeded {
-  readonly hour: number;
-  readonly revision: number;
-  readonly first?: number;
-  readonly lineage?: string;
-}
-
-function catalogWith(seeds: readonly Seeded[]): Catalog {
-  const backups = seeds.map(({ hour, revision, first = revision, lineage = LINEAGE_ONE }): Backup => {
-    const timeMs = START + hour * HOUR;
-    const time = new Date(timeMs).toISOString();
-    const marks = [{ time, revision: String(revision) }];
-    const manifest = sampleManifest({ time, revision: String(revision), compactRevision: String(first), lineage, marks });
-    const copy = { store: 'a', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true } as const;
-    const unset = { held: undefined, suspect: undefined, proof: undefined };
-    const { id, cluster } = manifest;
-    return { id, cluster, timeMs, asOfMs: timeMs, manifest, copies: [copy], state: 'complete', unasked: [], drills: [], ...unset };
-  });
-  const rest = { seams: [], acceptances: [], oddities: [], leftovers: [], unreachable: [] };
-  return { cluster: 'prod', backups, generations: generationsOf(backups, []), ...rest };
-}
-
-const segment = (hour: number, first: number, last: number, lineage = LINEAGE_ONE) => ({
-  key: `${lineage}/${first}-${last}`,
-  lineage,
-  first: BigInt(first),
-  last: BigInt(last),
-  storedMs: START + hour * HOUR,
-});
-
-/** A backup every six hours, and ten revisions an hour. */
-const steady = (days: number): Seeded[] =>
-  Array.from({ length: days * 4 }, (_, index) => ({ hour: index * 6, revision: 100 + index * 60 }));
-const hourly = (from: number, to: number) =>
-  Array.from({ length: to - from }, (_, index) => segment(from + index + 1, 101 + (from + index) * 10, 110 + (from + index) * 10));
-
-describe('the recovery window', () => {
-  test('starts with the oldest backup that has changes, and ends with the last change', () => {
-    const window = recoveryWindow(catalogWith(steady(3)), hourly(24, 70))!;
-    expect(window).toEqual({
-      first: { lineage: LINEAGE_ONE, revision: 340n, timeMs: START + 24 * HOUR },
-      last: { lineage: LINEAGE_ONE, revision: 800n, timeMs: START + 70 * HOUR },
-      gaps: [],
-    });
-  });
-
-  test('reports a gap with the points in time on both sides', () => {
-    const backups = steady(2).filter(({ hour }) => hour !== 12);
-    const window = recoveryWindow(catalogWith(backups), [...hourly(0, 10), ...hourly(14, 48)])!;
-    expect(window.gaps).toEqual([
-      {
-        after: { lineage: LINEAGE_ONE, revision: 200n, timeMs: START + 10 * HOUR },
-        before: { lineage: LINEAGE_ONE, revision: 280n, timeMs: START + 18 * HOUR },
-        reason: 'compacted',
-      },
-    ]);
-  });
-
-  test('has no gap where the history in a backup closes it', () => {
-    const backups = steady(2).map((backup) => ({ ...backup, first: backup.revision - 59 }));
-    expect(recoveryWindow(catalogWith(backups), [...hourly(0, 13), ...hourly(18, 47)])!.gaps).toEqual([]);
-  });
-
-  test('continues after a restore of the cluster', () => {
-    const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, lineage: LINEAGE_TWO }]);
-    const window = recoveryWindow(catalog, [...hourly(0, 24), segment(31, 51, 60, LINEAGE_TWO)])!;
-    expect(window.last).toMatchObject({ lineage: LINEAGE_TWO, revision: 60n });
-    expect(window.gaps).toMatchObject([{ after: { revision: 340n }, before: { revision: 50n }, reason: 'other-history' }]);
-  });
-
-  test('ends with the backup that starts a new recording, but not with backups taken after recording has stopped', () => {
-    const ended = (days: number) => recoveryWindow(catalogWith(steady(days)), hourly(0, 17))!.last.revision;
-    expect(ended(1)).toBe(280n);
-    expect(ended(2)).toBe(270n);
-  });
-
-  test('does not exist without changes', () => {
-    expect(recoveryWindow(catalogWith(steady(1)), [])).toBeUndefined();
-  });
-});
 
 describe('retention with a change log', () => {
   const keepMs = 24 * HOUR;

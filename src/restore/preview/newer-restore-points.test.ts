@@ -5,7 +5,6 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { readCatalog } from '../../catalog/read.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { dataTimeMs } from '../../changes/recovery-window.ts';
 import { newerRestorePoints } from './newer-restore-points.ts';
 
 const day = (time: string): string => `2026-11-22T${time}:00.000Z`;
@@ -56,10 +55,4 @@ describe('data that is newer than the chosen data', () => {
     catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
     expect(newerThan(4)).toEqual(['backup 06:00']);
   });
-});
-
-test('an older revision in a backup is dated by when the cluster reached it', () => {
-  const last = catalog.backups.at(-1)!;
-  const timeOf = (revision: bigint): string => new Date(dataTimeMs(last, revision, catalog, [])).toISOString();
-  expect([timeOf(500n), timeOf(300n), timeOf(250n)]).toEqual([day('05:00'), day('03:00'), day('03:00')]);
 });

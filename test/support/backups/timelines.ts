@@ -1,0 +1,43 @@
+/** Catalogs and change logs whose times are whole hours after `START`. */
+import { generationsOf } from '../../../src/catalog/history/generations.ts';
+import type { Backup, Catalog } from '../../../src/catalog/types.ts';
+import { LINEAGE_ONE, sampleManifest } from './manifests.ts';
+
+export const HOUR = 3_600_000;
+export const START = Date.parse('2026-11-01T00:00:00.000Z');
+
+export interface Seeded {
+  readonly hour: number;
+  readonly revision: number;
+  readonly first?: number;
+  readonly lineage?: string;
+}
+
+export function catalogWith(seeds: readonly Seeded[]): Catalog {
+  const backups = seeds.map(({ hour, revision, first = revision, lineage = LINEAGE_ONE }): Backup => {
+    const timeMs = START + hour * HOUR;
+    const time = new Date(timeMs).toISOString();
+    const marks = [{ time, revision: String(revision) }];
+    const manifest = sampleManifest({ time, revision: String(revision), compactRevision: String(first), lineage, marks });
+    const copy = { store: 'a', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true } as const;
+    const unset = { held: undefined, suspect: undefined, proof: undefined };
+    const { id, cluster } = manifest;
+    return { id, cluster, timeMs, asOfMs: timeMs, manifest, copies: [copy], state: 'complete', unasked: [], drills: [], ...unset };
+  });
+  const rest = { seams: [], acceptances: [], oddities: [], leftovers: [], unreachable: [] };
+  return { cluster: 'prod', backups, generations: generationsOf(backups, []), ...rest };
+}
+
+export const segment = (hour: number, first: number, last: number, lineage = LINEAGE_ONE) => ({
+  key: `${lineage}/${first}-${last}`,
+  lineage,
+  first: BigInt(first),
+  last: BigInt(last),
+  storedMs: START + hour * HOUR,
+});
+
+/** A backup every six hours, and ten revisions an hour. */
+export const steady = (days: number): Seeded[] =>
+  Array.from({ length: days * 4 }, (_, index) => ({ hour: index * 6, revision: 100 + index * 60 }));
+export const hourly = (from: number, to: number) =>
+  Array.from({ length: to - from }, (_, index) => segment(from + index + 1, 101 + (from + index) * 10, 110 + (from + index) * 10));
