@@ -61,7 +61,7 @@ test("a pod that cannot start ends the run with etcd's error", async () => {
 });
 
 test('once the pod can start, the same command continues the recovery, and does not build the data again', async () => {
-  expect(await pods.recover(WITH_IMAGE, PARTIAL)).toMatch(/Continue the recovery .*RECOVERED/);
+  expect(await pods.recover(WITH_IMAGE, PARTIAL)).toMatch(/Continue the recovery .*defragmented it from .*RECOVERED/);
   expect((await pods.inVolume('etcd-0', 'ls')).match(/^data\.before-restore-/gm)).toHaveLength(1);
 });
 
