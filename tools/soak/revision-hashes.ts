@@ -15,6 +15,7 @@ import { until } from '../../test/support/processes.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { sleep } from './faults.ts';
+import { saveDaemonLog } from './daemon-log.ts';
 import type { Testbed } from './testbed.ts';
 
 const HASH_INTERVAL_MS = 20_000;
@@ -59,7 +60,8 @@ export interface Comparison {
   readonly violations: readonly string[];
 }
 
-const SHOWN_LOG_CHARS = 20_000;
+/** On an overloaded host, the process of a job can take over a minute to start. */
+const RECORDED_TIMEOUT_MS = 180_000;
 
 /** The newest change log segments reach the stores a few seconds after a fault is cleared. */
 export async function untilRecorded({ daemon }: Testbed, revision: bigint): Promise<void> {
@@ -68,7 +70,12 @@ export async function untilRecorded({ daemon }: Testbed, revision: bigint): Prom
     const { window } = listed.json<{ window?: { last: { revision: string } } }>();
     return window !== undefined && BigInt(window.last.revision) >= revision;
   };
-  await until(holds, () => `revision ${revision} did not reach a store:\n${daemon.output().slice(-SHOWN_LOG_CHARS)}`, { everyMs: 1_000 });
+  try {
+    await until(holds, `revision ${revision} did not reach a store`, { everyMs: 1_000, timeoutMs: RECORDED_TIMEOUT_MS });
+  } catch (error) {
+    saveDaemonLog(daemon);
+    throw error;
+  }
 }
 
 /** Builds a sample of the revisions, spread over the whole run. */

@@ -7,11 +7,14 @@ import { createTestbed } from '../../../tools/soak/testbed.ts';
 import { seeded } from '../../support/random.ts';
 
 const SEED = 4;
+/** Covers both waits for a store on an overloaded host. */
+const TIMEOUT_MS = 600_000;
 
 test.runIf(isEveryVariantTested())(
   'every restorable point in time has the correct data, while members are killed, compacted and replaced and stores fail',
+  { timeout: TIMEOUT_MS },
   async () => {
-    await using world = await createTestbed(30, 250_000);
+    await using world = await createTestbed(30, TIMEOUT_MS);
     // A point in time before the first backup cannot be restored.
     await untilRecorded(world, 1n);
     const writer = world.cluster.writer({ perSecond: 50 });
