@@ -1,7 +1,8 @@
 # Every hour, a Job takes a backup, prunes and verifies older ones, and compacts and defragments etcd if that is due. For backups alone, set
 # maintenance.enabled to false. The pod meets the *restricted* Pod Security Standard.
 #
-# Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
+# Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
+# Also set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
 #

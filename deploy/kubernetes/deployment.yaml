@@ -1,6 +1,7 @@
 # Two daemons for an etcd outside Kubernetes. One daemon is active, and the other stands by.
 #
-# Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
+# Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
+# Also set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
 #

@@ -1,6 +1,7 @@
 # A daemon on each kubeadm control-plane node, for the Kubernetes cluster's own etcd. One daemon is active, and the others stand by.
 #
-# Before you apply this file, build the image (docker build .), set the bucket, and create a Secret:
+# Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
+# Also set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
 mode: control-plane
 existingSecret: etcd-warden

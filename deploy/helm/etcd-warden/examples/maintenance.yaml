@@ -1,7 +1,8 @@
 # Maintenance without backups: every ten minutes, a Job compacts and defragments what is due. It cannot clear NOSPACE in the etcd of its own
 # Kubernetes cluster; docs/kubernetes.md shows the daemon for that.
 #
-# Before you apply this file, build the image (docker build .), set the endpoints, and create a Secret:
+# Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
+# Also set the endpoints, and create a Secret:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
 mode: cronjob
 etcdTls:
