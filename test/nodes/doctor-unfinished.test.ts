@@ -7,7 +7,7 @@ import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
-const FINDING = `curl --silent http://127.0.0.1:9378/metrics | grep -q 'code="recovery-unfinished"'`;
+const FINDING = `curl --silent http://127.0.0.1:9378/metrics | grep 'code="recovery-unfinished"'`;
 
 let site: Site;
 let host: SystemdHost;

@@ -66,11 +66,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
     await pods.stopAll();
     await kubectl('set env statefulset/etcd ETCD_ELECTION_TIMEOUT=soon', 'scale statefulset etcd --replicas=3');
     for (const pod of MEMBERS)
-      await until(
-        () => cluster.workstation.succeeds(`${pods.kubectl} logs ${pod} | grep -q ELECTION_TIMEOUT`),
-        'etcd has not failed',
-        WAIT,
-      );
+      await until(() => cluster.workstation.succeeds(`${pods.kubectl} logs ${pod} | grep ELECTION_TIMEOUT`), 'etcd has not failed', WAIT);
     expect(await pods.recover(WITH_IMAGE, { code: 14 })).toMatch(/the data of etcd-\d is intact, but its etcd exits with .*soon/);
     await pods.stopAll();
     await kubectl('set env statefulset/etcd ETCD_ELECTION_TIMEOUT-');

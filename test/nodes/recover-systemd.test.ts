@@ -201,7 +201,7 @@ describe('two of five members survive with different logs', () => {
     const joined = recover(a, ['--join', b.address]);
     await untilSucceeds(
       a,
-      '! systemctl is-active etcd | grep -q "^activ"; test -e /etc/systemd/system/etcd.service.d/etcd-warden-recover.conf',
+      '[[ $(systemctl is-active etcd) != activ* ]] && test -e /etc/systemd/system/etcd.service.d/etcd-warden-recover.conf',
     );
     expect(await recover(b, ['--lost', 's1,s3,s4,s5'], { code: 3, transcript: 'systemd-two-survivors' })).toContain(
       'no store has the succession yet',

@@ -236,7 +236,7 @@ export class EtcdPods {
     await cluster.paste([
       `${kubectl} delete pvc ${claims} --wait=false`,
       `${kubectl} delete pod ${members.join(' ')} --grace-period=1`,
-      ...members.map((name) => `until ${kubectl} logs ${name} -c etcd 2>/dev/null | grep -q .; do sleep 1; done`),
+      ...members.map((name) => `until ${kubectl} logs ${name} -c etcd 2>/dev/null | grep . >/dev/null; do sleep 1; done`),
     ]);
   }
 

@@ -38,7 +38,10 @@ export class Shell {
     return [...this.enter, '/usr/bin/env', '-i', ...settings, ...args];
   }
 
-  /** Runs a command, or a bash script that stops at its first failure, and returns the result whatever the exit code. */
+  /**
+   * Runs a command, or a bash script that stops at its first failure, and returns the result whatever the exit code.
+   * Do not pipe long output into `grep -q`: it exits at the first match, and the writer's SIGPIPE fails the pipeline.
+   */
   async attempt(command: string | readonly string[], { input, env, timeoutMs = 300_000 }: RunOptions = {}): Promise<Result> {
     const args = typeof command === 'string' ? ['bash', '-eo', 'pipefail', '-c', command] : command;
     // nsenter forwards no signals, so the deadline applies inside.
