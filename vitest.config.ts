@@ -13,6 +13,8 @@ const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 const REPORT = process.env['ETCD_WARDEN_REPORT'];
 /** `npm test` prints only failures and totals. The longer suites also show their progress and their slowest files. */
 const PROGRESS = process.env['ETCD_WARDEN_SUITE'] === 'quick' ? ['minimal'] : ['default', new DurationReporter()];
+/** The first test that runs a command also compiles its modules, which can take 15 seconds on a busy host. */
+const UNIT_TIMEOUT_MS = 60_000;
 const SEEDS = ['test/support/setup/seeds.ts'];
 const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
@@ -38,10 +40,10 @@ export default defineConfig({
           // Test files share modules. The modules hold no state between tests, and reloading them for each file took a
           // third of the time.
           isolate: false,
-          testTimeout: 15_000,
+          testTimeout: UNIT_TIMEOUT_MS,
         },
       },
-      { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: 15_000 } },
+      { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: UNIT_TIMEOUT_MS } },
       // These tests run only with `npm run test:stores`, because their servers take too long to build for every run.
       { test: { name: 'stores', include: ['test/stores/**/*.test.ts'], setupFiles: PROGRAMS, testTimeout: 300_000, hookTimeout: 300_000 } },
       // The files share one Kubernetes cluster, so they run one at a time.
