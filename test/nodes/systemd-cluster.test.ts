@@ -73,6 +73,8 @@ test('the commands of a restore plan bring back the cluster, and backups continu
     if (commands.length > 0) await Promise.all(on.map((host) => host.sh(`# ${name}\n${commands.join('\n')}`, { timeoutMs: 120_000 })));
   }
   for (const host of hosts) expect(await etcd.etcdctl(host, 'get', 'key')).toBe('key\nbefore\n');
-  await b.sh("systemctl start etcd-warden-backup || { journalctl --no-pager -u 'etcd-warden*' -n 60; exit 1; }");
+  // The daemon also backs up and prunes after a restore, so the two can overlap.
+  const { code } = await b.attempt('systemctl start etcd-warden-backup');
+  if (code !== 0) throw new Error(`the backup failed:\n${await b.journal('etcd-warden*')}`);
   await untilSucceeds(a, 'etcd-warden status');
 });

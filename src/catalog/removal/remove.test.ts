@@ -95,6 +95,42 @@ describe('removing a backup from a store', () => {
     expect((await readCatalog([store], 'prod', { signal })).backups.filter(({ state }) => state === 'complete').length).toBeGreaterThan(0);
   });
 
+  test('succeeds if another process removes the backup between the listing and the read of its manifest', async () => {
+    const store = memoryStore('local');
+    const manifest = seedBackup([store]);
+    const { get } = store;
+    store.get = async (key, options) => {
+      store.get = get;
+      await remove(store, manifest);
+      return get(key, options);
+    };
+    expect(await remove(store, manifest)).toEqual({ outcome: 'removed', removed: [], kept: [] });
+    expect([...store.objects.keys()]).toEqual([]);
+  });
+
+  test('a manifest that another removal has just put back for a hold stays, with its data', async () => {
+    const store = memoryStore('local');
+    const manifest = seedBackup([store]);
+    const { get } = store;
+    store.get = (key, options) => {
+      store.get = get;
+      seedCheck([store], { id: manifest.id, kind: 'hold' });
+      const object = store.objects.get(key)!;
+      store.objects.delete(key);
+      return get(key, options).finally(() => store.objects.set(key, object));
+    };
+    expect(await remove(store, manifest)).toMatchObject({ outcome: 'spared', reason: 'held since this command started' });
+    expect((await readCatalog([store], 'prod', { signal })).backups).toMatchObject([{ id: manifest.id, state: 'complete' }]);
+  });
+
+  test('nothing is deleted if the store fails to read the manifest', async () => {
+    const store = memoryStore('local');
+    const manifest = seedBackup([store]);
+    store.fail('get', new Error('503'));
+    await expect(remove(store, manifest)).rejects.toThrow('503');
+    expect([...store.objects.keys()]).toEqual([keyOfData(manifest), keyOfManifest(manifest)]);
+  });
+
   test('a removal that is aborted before it has read the holds leaves the backup unchanged', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);

@@ -49,11 +49,11 @@ export async function removeBackup(store: Store, request: RemovalRequest & { rea
   // Most objections already exist at this point, and then the manifest need not disappear even briefly.
   const objection = await checkRemoval(store, request);
   if (objection !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: objection };
-  const bodies = new Map<string, Buffer>();
-  for (const key of manifests) bodies.set(key, await store.get(key, { signal, maxLength: MANIFEST_READ_BYTES }));
+  const bodies = await readRemainingManifests(store, manifests, signal);
   let first: Pick<Removal, 'removed' | 'kept'>;
   try {
-    first = await deleteAll(store, manifests, signal);
+    // Delete only the manifests that can be put back.
+    first = await deleteAll(store, [...bodies.keys()], signal);
     crashPoint('manifest-gone');
     const reason = await checkRemoval(store, request);
     if (reason !== undefined || first.kept.length > 0) await putBack(store, bodies, MANIFEST_LOST_HINT);
@@ -77,6 +77,20 @@ export async function removeBackup(store: Store, request: RemovalRequest & { rea
     removed: [...first.removed, ...second.removed, ...then.removed],
     kept: [...second.kept, ...then.kept],
   };
+}
+
+/** Removals take no lock, so another process may have deleted a manifest since the listing. */
+async function readRemainingManifests(store: Store, keys: readonly string[], signal: AbortSignal): Promise<ReadonlyMap<string, Buffer>> {
+  const bodies = new Map<string, Buffer>();
+  for (const key of keys) {
+    try {
+      bodies.set(key, await store.get(key, { signal, maxLength: MANIFEST_READ_BYTES }));
+    } catch (error) {
+      const isGone = error instanceof WardenError && error.code === 'object-missing';
+      if (!isGone) throw error;
+    }
+  }
+  return bodies;
 }
 
 const MANIFEST_LOST_HINT = 'the backup data still exists. If the backup is held, a later sweep puts the manifest back';

@@ -3,12 +3,16 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { removeBackup } from '../../../src/catalog/removal/remove.ts';
 import { compareKeys } from '../../../src/store/keys.ts';
 import { temporaryName } from '../../../src/store/temporary-files.ts';
 import type { ObjectInfo, Store } from '../../../src/store/types.ts';
+import { seedBackup, seedCheck } from '../../support/backups/backups.ts';
 import { seeded } from '../../support/random.ts';
+import { memoryStore } from '../../support/stores/memory-store.ts';
 import { createSpool, completeSpool } from './test-spool.ts';
 
 export interface StoreUnderTest {
@@ -267,6 +271,21 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>,
       const before = await keys(store.list('', { signal }));
       await store.sweep({ signal, olderThanMs: 0, now: new Date() });
       expect(await keys(store.list('', { signal }))).toEqual(before);
+    });
+
+    test('overlapping removals of one backup all succeed, and leave nothing of it', async () => {
+      const source = memoryStore(store.name);
+      const { id, cluster } = seedBackup([source]);
+      seedCheck([source], { id, kind: 'verify' });
+      const removeAfter = async (delayMs: number): Promise<void> => {
+        await sleep(delayMs);
+        await removeBackup(store, { cluster, id, stores: [store], newer: undefined, signal });
+      };
+      for (const stepMs of [0, 1, 2, 4, 8, 16, 32]) {
+        for (const [key, { body }] of source.objects) await store.put(key, body, { signal });
+        await Promise.all([0, 1, 2, 3].map((turn) => removeAfter(turn * stepMs)));
+        for (const key of source.objects.keys()) await expectNothing(key);
+      }
     });
 
     async function expectNothing(key: string): Promise<void> {
