@@ -7,6 +7,7 @@ import { keyOfData, seedBackup, seedCheck } from '../../../test/support/backups/
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
+import { removeBackup } from '../../catalog/removal/remove.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { freeUpSpace } from './free-space.ts';
@@ -38,9 +39,10 @@ async function fullDisk(keepLast: number) {
     progress: () => {},
     now: () => new Date('2026-11-22T12:00:00.000Z'),
   };
-  const freeUp = async (neededBytes: number): Promise<void> => {
+  const freeUp = async (neededBytes: number, afterListing?: () => Promise<unknown>): Promise<void> => {
     const full = await store.check(neededBytes, context).catch((error: unknown) => error as StoreFull);
     const catalog = await readCatalog([store], 'prod', context);
+    await afterListing?.();
     await freeUpSpace(store, full!, { stores: [store], catalog, cluster, neededBytes, context });
   };
   return { store, ids, make: freeUp };
@@ -54,6 +56,13 @@ test('the oldest backups that retention allows are removed from a full store unt
   const { store, ids, make: freeUp } = await fullDisk(1);
   await freeUp(2 * MIB);
   expect(left(store, ids)).toEqual([2, 3]);
+});
+
+test.each([1, 3])('space that another prune has freed since the listing counts, with keepLast %i', async (keepLast) => {
+  const { store, ids, make: freeUp } = await fullDisk(keepLast);
+  const { signal } = new AbortController();
+  await freeUp(MIB, () => removeBackup(store, { cluster: 'prod', id: ids[0]!, stores: [store], newer: undefined, signal }));
+  expect(left(store, ids)).toEqual([1, 2, 3]);
 });
 
 test('backups that retention keeps are never removed, and the error reports how much space is missing', async () => {

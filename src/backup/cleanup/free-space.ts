@@ -116,10 +116,12 @@ async function removeUntil(
       const backup = catalog.backups.find((each) => each.id === id)!;
       const keepFiles = keepsFiles(backup, store.name, cluster.retention);
       const { outcome } = await removeBackup(store, { cluster: cluster.name, id, stores: listed, newer, keepFiles, signal });
-      if (outcome !== 'removed') continue;
-      logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
-      removed.push(verdict);
-      freedBytes += backup.manifest.stored.bytes;
+      if (outcome === 'removed') {
+        logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
+        removed.push(verdict);
+        freedBytes += backup.manifest.stored.bytes;
+      }
+      // Check after any outcome, because another process may have freed the space.
       if (await isEnough(freedBytes)) break;
     }
   } finally {
