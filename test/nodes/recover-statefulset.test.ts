@@ -58,7 +58,7 @@ describe.each(Object.entries(CHARTS))('recover --statefulset with %s', { concurr
     // Without the sidecar's guard, an empty pod can start and get all data from the third. Either volume is then right.
     const revisionOn = (claim: string) => Number(new RegExp(`${claim} has revision (\\d+)`).exec(output)?.[1]);
     const chosen = / data (data-etcd-\d):/.exec(output)![1]!;
-    expect(chosen).toMatch(chart === 'our chart' ? /^data-etcd-2$/ : /^data-etcd-\d$/);
+    if (chart === 'our chart') expect(chosen).toBe('data-etcd-2');
     expect(revisionOn(chosen)).toBeGreaterThanOrEqual(revisionOn('data-etcd-2'));
     for (const member of MEMBERS) expect(await pods.keys('two-', member)).toEqual(expect.arrayContaining(acknowledged));
     expect(await pods.inVolume('etcd-2', 'ls')).toMatch(/^data\.before-restore-/m);
