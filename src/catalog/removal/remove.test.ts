@@ -12,6 +12,47 @@ function remove(store: MemoryStore, { id }: Pick<Manifest, 'id'>, request: Parti
   return removeBackup(store, { cluster: 'prod', id, stores: [store], newer: undefined, signal, ...request });
 }
 
+/** Lets another process act once, just before this key is deleted. */
+function beforeDeleting(store: MemoryStore, awaited: string, act: () => Promise<unknown>): void {
+  const { delete: remover } = store;
+  store.delete = async (key, options) => {
+    if (key === awaited) {
+      store.delete = remover;
+      await act();
+    }
+    return remover(key, options);
+  };
+}
+
+describe('no manifest is left without its data', () => {
+  test('if another prune removes both the backup and the newer one', async () => {
+    const store = memoryStore('local');
+    const old = seedBackup([store], { time: '2026-11-22T10:00:00.000Z' });
+    const newer = seedBackup([store], { time: '2026-11-22T11:00:00.000Z' });
+    beforeDeleting(store, keyOfManifest(old), () => Promise.all([remove(store, old), remove(store, newer)]));
+    expect(await remove(store, old, { newer: newer.id })).toMatchObject({ outcome: 'absent' });
+    expect([...store.objects.keys()]).toEqual([]);
+  });
+
+  test('if a removal is aborted after another one has finished', async () => {
+    const store = memoryStore('local');
+    const manifest = seedBackup([store]);
+    const stop = new AbortController();
+    beforeDeleting(store, keyOfManifest(manifest), () => remove(store, manifest).then(() => stop.abort(new Error('SIGTERM'))));
+    await expect(remove(store, manifest, { signal: stop.signal })).rejects.toThrow('SIGTERM');
+    expect([...store.objects.keys()]).toEqual([]);
+  });
+
+  test('if another removal puts it back just before the data is deleted', async () => {
+    const store = memoryStore('local');
+    const manifest = seedBackup([store]);
+    const { body } = store.objects.get(keyOfManifest(manifest))!;
+    beforeDeleting(store, keyOfData(manifest), () => store.put(keyOfManifest(manifest), body, { signal }));
+    expect(await remove(store, manifest)).toMatchObject({ outcome: 'removed' });
+    expect([...store.objects.keys()]).toEqual([]);
+  });
+});
+
 describe('removing a backup from a store', () => {
   test('deletes manifest, data and checks in this order, and no other backup', async () => {
     const store = memoryStore('local');
@@ -104,7 +145,7 @@ describe('removing a backup from a store', () => {
       await remove(store, manifest);
       return get(key, options);
     };
-    expect(await remove(store, manifest)).toEqual({ outcome: 'removed', removed: [], kept: [] });
+    expect(await remove(store, manifest)).toEqual({ outcome: 'absent', removed: [], kept: [] });
     expect([...store.objects.keys()]).toEqual([]);
   });
 

@@ -17,7 +17,7 @@ export interface KeptObject {
 export interface Removal {
   /**
    * `kept`: the store rejected the deletion, and the backup is unchanged. `spared`: the backup must stay, for a reason
-   * that the caller's listing did not show. `absent`: there was no manifest.
+   * that the caller's listing did not show. `absent`: there was no manifest, or another removal was faster.
    */
   readonly outcome: 'removed' | 'kept' | 'spared' | 'absent';
   readonly removed: readonly string[];
@@ -25,6 +25,17 @@ export interface Removal {
   readonly kept: readonly KeptObject[];
   /** Why the backup was spared. */
   readonly reason?: string;
+}
+
+interface BackupRemovalRequest extends RemovalRequest {
+  readonly keepFiles?: boolean;
+}
+
+interface BackupKeys {
+  readonly manifests: string[];
+  readonly data: string[];
+  /** The key index, and the host files unless they stay. */
+  readonly rest: string[];
 }
 
 /** Deleted objects must be put back even if the caller is aborted, so this has its own timeout. */
@@ -35,48 +46,73 @@ const PUT_BACK_TIMEOUT_MS = 30_000;
  * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup.
  * With `keepFiles`, the host files stay until a sweep finds that no other store needs them.
  */
-export async function removeBackup(store: Store, request: RemovalRequest & { readonly keepFiles?: boolean }): Promise<Removal> {
+export async function removeBackup(store: Store, request: BackupRemovalRequest): Promise<Removal> {
   const { cluster, id, signal } = request;
-  const manifests: string[] = [];
-  const data: string[] = [];
-  const rest: string[] = [];
-  for await (const { key } of store.list(backupPrefix(cluster, id), { signal })) {
-    const type = parseKey(key)?.type;
-    if (type === 'manifest') manifests.push(key);
-    else if (type === 'data') data.push(key);
-    else if (type === 'index' || (type === 'files' && request.keepFiles !== true)) rest.push(key);
-  }
+  const { manifests, data, rest } = await listObjects(store, request);
   // Most objections already exist at this point, and then the manifest need not disappear even briefly.
   const objection = await checkRemoval(store, request);
   if (objection !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: objection };
   const bodies = await readRemainingManifests(store, manifests, signal);
   let first: Pick<Removal, 'removed' | 'kept'>;
+  let reason: string | undefined;
   try {
     // Delete only the manifests that can be put back.
     first = await deleteAll(store, [...bodies.keys()], signal);
     crashPoint('manifest-gone');
-    const reason = await checkRemoval(store, request);
-    if (reason !== undefined || first.kept.length > 0) await putBack(store, bodies, MANIFEST_LOST_HINT);
-    if (reason !== undefined) return { outcome: 'spared', removed: [], kept: [], reason };
-    if (first.kept.length > 0) return { outcome: 'kept', removed: [], kept: first.kept };
+    reason = await checkRemoval(store, request);
   } catch (error) {
-    await putBack(store, bodies, MANIFEST_LOST_HINT);
+    await republish(store, bodies, data);
     throw error;
+  }
+  if (reason !== undefined || first.kept.length > 0) {
+    const hasSurvived = await republish(store, bodies, data);
+    if (!hasSurvived) return { outcome: 'absent', removed: [], kept: [] };
+    if (reason !== undefined) return { outcome: 'spared', removed: [], kept: [], reason };
+    return { outcome: 'kept', removed: [], kept: first.kept };
   }
   crashPoint('mid-prune');
   const second = await deleteAll(store, data, signal);
   // An operator may have locked only the data.
   if (second.kept.length > 0 && manifests.length > 0) {
-    await putBack(store, bodies, MANIFEST_LOST_HINT);
+    await republish(store, bodies, data);
     return { outcome: 'kept', removed: [], kept: second.kept };
   }
+  // Another removal may have put the manifest back while the data still existed.
+  const left = await listObjects(store, request);
+  if (left.data.length === 0) rest.unshift(...left.manifests);
   for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'check') rest.push(key);
   const then = await deleteAll(store, rest, signal);
   return {
-    outcome: manifests.length === 0 ? 'absent' : 'removed',
+    outcome: bodies.size === 0 ? 'absent' : 'removed',
     removed: [...first.removed, ...second.removed, ...then.removed],
     kept: [...second.kept, ...then.kept],
   };
+}
+
+async function listObjects(store: Store, { cluster, id, keepFiles, signal }: BackupRemovalRequest): Promise<BackupKeys> {
+  const keys: BackupKeys = { manifests: [], data: [], rest: [] };
+  for await (const { key } of store.list(backupPrefix(cluster, id), { signal })) {
+    const type = parseKey(key)?.type;
+    if (type === 'manifest') keys.manifests.push(key);
+    else if (type === 'data') keys.data.push(key);
+    else if (type === 'index' || (type === 'files' && keepFiles !== true)) keys.rest.push(key);
+  }
+  return keys;
+}
+
+/**
+ * Puts the manifests back, and then checks for the data. Another removal deletes the data, and then checks for
+ * manifests. So one of the two always finds a manifest that has lost its data.
+ * @returns false if another removal has deleted the data
+ */
+async function republish(store: Store, manifests: ReadonlyMap<string, Buffer>, dataKeys: readonly string[]): Promise<boolean> {
+  await putBack(store, manifests, MANIFEST_LOST_HINT);
+  const signal = AbortSignal.timeout(PUT_BACK_TIMEOUT_MS);
+  const found = await Promise.allSettled(dataKeys.map((key) => store.head(key, { signal })));
+  // If the store cannot tell, the manifest stays.
+  const hasLostData = found.length > 0 && found.every((head) => head.status === 'fulfilled' && head.value === undefined);
+  if (hasLostData) await deleteAll(store, [...manifests.keys()], signal);
+  return !hasLostData;
 }
 
 /** Removals take no lock, so another process may have deleted a manifest since the listing. */
