@@ -23,7 +23,26 @@ test('a hold waits for a removal that puts the manifest back', async () => {
   const manifest = seedBackup([store]);
   store.objects.delete(keyOfManifest(manifest));
   setTimeout(() => store.objects.set(keyOfManifest(manifest), { body: encodeManifest(manifest), modified: new Date() }), 20);
-  expect(await holdBackup([store], manifest, '', context)).toMatchObject([{ error: undefined }]);
+  expect(await holdBackup([store], manifest, '', { ...context, timeoutMs: 500 })).toMatchObject([{ error: undefined }]);
+});
+
+test('a hold fails if one removal puts the manifest back, and another one then deletes the data', async () => {
+  const store = memoryStore('local');
+  const manifest = seedBackup([store]);
+  const { put } = store;
+  store.put = (key, body, options) => {
+    store.objects.set(keyOfManifest(manifest), { body: encodeManifest(manifest), modified: store.now });
+    setTimeout(() => store.objects.delete(keyOfData(manifest)), 20);
+    return put(key, body, options);
+  };
+  await expect(holdBackup([store], manifest, '', { ...context, timeoutMs: 500 })).rejects.toThrow(`${manifest.id} was removed from local`);
+});
+
+test('a hold does not claim to have saved the data if only the host files are left', async () => {
+  const store = memoryStore('local');
+  const manifest = seedBackup([]);
+  store.objects.set(`prod/${manifest.id}.files.tar.zst.age`, { body: Buffer.from('x'), modified: store.now });
+  await expect(holdBackup([store], manifest, '', { ...context, timeoutMs: 500 })).rejects.toThrow(`${manifest.id} was removed from local`);
 });
 
 test('a hold counts even if an earlier release came from a host whose clock is ahead', async () => {

@@ -5,21 +5,25 @@ import { backupPrefix, parseKey } from '../../format/object-keys.ts';
 import { encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import { packManifest } from '../../format/packed-manifest.ts';
 import { queryStores } from '../../store/grace-period.ts';
-import type { Store } from '../../store/types.ts';
+import type { ObjectInfo, Store } from '../../store/types.ts';
 import { dateAfterStoredChecks, type FactContext, type FactOutcome, writeCheck } from '../facts.ts';
-import { isPublished } from './removal-guard.ts';
 import type { Backup } from '../types.ts';
 
-/** A removal that finds the new hold puts the manifest back. On a slow store this takes several seconds. */
-const MANIFEST_WAIT_TIMEOUT_MS = 15_000;
+/** How long a removal may take to put the manifest back, or to delete the data. A slow store needs several seconds. */
+const REMOVAL_WAIT_MS = 15_000;
 const INITIAL_POLL_INTERVAL_MS = 10;
 const MAX_POLL_INTERVAL_MS = 500;
 
 type Subject = Pick<Backup, 'cluster' | 'id'> & Partial<Pick<Backup, 'copies' | 'manifest'>>;
+type WaitOptions = Pick<FactContext, 'signal' | 'timeoutMs'>;
+
+/** When each store's manifest was written, as last seen. Undefined if it was missing. Stores that did not respond have no entry. */
+type ManifestTimes = Map<string, number | undefined>;
 
 /**
- * Succeeds only if a store has the manifest after the hold was written, which guarantees that a removal in progress
- * sees the hold. The result reports other stores that have just lost their copy.
+ * Succeeds only if a store has the manifest after the hold was written, so that a removal in progress sees the hold.
+ * If the manifest was put back, the data must also outlast any other removal. The result reports other stores that
+ * have just lost their copy.
  * @throws WardenError `nothing-found` if the backup was removed concurrently, or the error of the stores
  */
 export async function holdBackup(
@@ -30,18 +34,19 @@ export async function holdBackup(
 ): Promise<readonly FactOutcome[]> {
   const { cluster, id } = subject;
   const later = await dateAfterStoredChecks(['hold', 'release'], stores, subject, context);
-  const manifest = await readPackedManifest(stores, subject, context.signal);
+  const seen: ManifestTimes = new Map();
+  const manifest = await readPackedManifest(stores, subject, seen, context.signal);
   const fields = { ...(reason === '' ? {} : { reason }), ...(manifest === undefined ? {} : { manifest }) };
   const outcomes = await writeCheck(stores, cluster, { kind: 'hold', id, ...fields }, later);
   const written = stores.filter(({ name }) => outcomes.some(({ store, error }) => store === name && error === undefined));
-  const found = await firstSuccess(written, context.signal, (store, signal) => waitForManifest(store, subject, { ...context, signal }));
+  const found = await firstSuccess(written, context.signal, (store, signal) => confirmCopy(store, subject, seen, { ...context, signal }));
   if (found instanceof Error) throw found;
   const had = new Set(subject.copies?.flatMap(({ store, manifest: state }) => (state === 'present' ? [store] : [])));
   const checked = await Promise.all(
     written
       .filter(({ name }) => had.has(name))
       .map(async (store): Promise<FactOutcome> => {
-        const error = await waitForManifest(store, subject, context).then(
+        const error = await confirmCopy(store, subject, seen, context).then(
           () => undefined,
           (thrown: unknown) => asError(thrown),
         );
@@ -55,11 +60,12 @@ export async function holdBackup(
 async function readPackedManifest(
   stores: readonly Store[],
   { cluster, id, manifest }: Subject,
+  seen: ManifestTimes,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const body = await firstSuccess(stores, signal, async (store, reading) => {
-    const objects = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal: reading }));
-    const found = objects.find(({ key }) => parseKey(key)?.type === 'manifest');
+    const { manifest: found } = await listCopy(store, { cluster, id }, reading);
+    seen.set(store.name, found?.modified.getTime());
     if (found === undefined) throw new WardenError('object-missing', `${store.name} has no manifest for ${id}`);
     return store.get(found.key, { signal: reading, maxLength: MANIFEST_READ_BYTES });
   });
@@ -79,26 +85,51 @@ async function firstSuccess<T>(
   return all.find((result) => !(result instanceof Error)) ?? all[0]!;
 }
 
+/** @throws WardenError `nothing-found` if the copy on this store is being removed despite the hold */
+async function confirmCopy(store: Store, subject: Subject, seen: ManifestTimes, options: WaitOptions): Promise<true> {
+  const { modified } = await waitForManifest(store, subject, options);
+  const wasPutBack = seen.has(store.name) && seen.get(store.name) !== modified.getTime();
+  if (!wasPutBack) return true;
+  // One removal has seen the hold. Another one may have read the holds earlier, and is about to delete the data.
+  const { signal, timeoutMs = REMOVAL_WAIT_MS } = options;
+  await setTimeout(timeoutMs, undefined, { signal });
+  const { hasData } = await listCopy(store, subject, signal);
+  if (!hasData) throw removedError(store, subject);
+  seen.set(store.name, modified.getTime());
+  return true;
+}
+
 /** Waits for a removal to put the manifest back, as long as the data still exists. */
-async function waitForManifest(
-  store: Store,
-  { cluster, id }: Subject,
-  { signal, timeoutMs = MANIFEST_WAIT_TIMEOUT_MS }: Pick<FactContext, 'signal' | 'timeoutMs'>,
-): Promise<true> {
+async function waitForManifest(store: Store, subject: Subject, { signal, timeoutMs = REMOVAL_WAIT_MS }: WaitOptions): Promise<ObjectInfo> {
   const deadlineMs = performance.now() + timeoutMs;
   let pauseMs = INITIAL_POLL_INTERVAL_MS;
-  while (!(await isPublished(store, cluster, id, signal))) {
-    const [left] = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal }));
-    if (left === undefined)
-      throw new WardenError('nothing-found', `${id} was removed from ${store.name} while the hold was being written`, {
-        hint: 'hold a different backup: `etcd-warden list` shows all backups',
-      });
+  for (;;) {
+    const { manifest, hasData } = await listCopy(store, subject, signal);
+    if (manifest !== undefined) return manifest;
+    if (!hasData) throw removedError(store, subject);
     if (performance.now() >= deadlineMs)
-      throw new WardenError('nothing-found', `the removal of ${id} from ${store.name} was interrupted`, {
+      throw new WardenError('nothing-found', `the removal of ${subject.id} from ${store.name} was interrupted`, {
         hint: 'the data is kept, because the hold was written. The next sweep by the daemon, or the next `etcd-warden backup`, makes the backup visible again',
       });
     await setTimeout(pauseMs, undefined, { signal });
     pauseMs = Math.min(2 * pauseMs, MAX_POLL_INTERVAL_MS);
   }
-  return true;
+}
+
+async function listCopy(
+  store: Store,
+  { cluster, id }: Subject,
+  signal: AbortSignal,
+): Promise<{ readonly manifest: ObjectInfo | undefined; readonly hasData: boolean }> {
+  const objects = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal }));
+  return {
+    manifest: objects.find(({ key }) => parseKey(key)?.type === 'manifest'),
+    hasData: objects.some(({ key }) => parseKey(key)?.type === 'data'),
+  };
+}
+
+function removedError(store: Store, { id }: Subject): WardenError {
+  return new WardenError('nothing-found', `${id} was removed from ${store.name} while the hold was being written`, {
+    hint: 'hold a different backup: `etcd-warden list` shows all backups',
+  });
 }
