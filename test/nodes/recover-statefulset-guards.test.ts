@@ -136,7 +136,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   test('an undo needs no store, and says that the old cluster had no quorum', async () => {
     await pods.stopAll();
     await pods.recover(WITH_IMAGE, PARTIAL);
-    expect(await pods.recover([...WITH_IMAGE, '--undo'])).toMatch(/ETCD WILL BE DOWN.*UNDONE/);
+    expect(await pods.recover([...WITH_IMAGE, '--undo'])).toMatch(/ETCD WILL BE DOWN again, unless .*stopped.*UNDONE/);
     expect(await pods.recover([...WITH_IMAGE, '--undo'])).toContain('already undone');
   });
 });

@@ -53,5 +53,5 @@ function warningsOf(plan: SetUndo | SetRelease, { rebuild }: PodJournal): string
   if (plan.action === 'release') return [`THE DATA IS NOT PUT BACK: ${plan.reason}`];
   const cleaned = plan.cleaned.map(({ name, claim }) => `the old data on ${claim} is gone, so ${name} stays down`);
   if (rebuild.hadQuorum || plan.touched.length === 0) return cleaned;
-  return ['the old cluster had no quorum, so ETCD WILL BE DOWN as it was before the recovery', ...cleaned];
+  return ['the old cluster had no quorum, so ETCD WILL BE DOWN again, unless its pods had only been stopped', ...cleaned];
 }
