@@ -19,7 +19,8 @@ test('an etcd cluster under systemd survives a partition and a power cut, and le
     const etcd = await startEtcd([a, b, c], { tls: true });
     expect(await a.sh('systemctl is-system-running --wait')).toBe('running\n');
     const heal = await partition([c], [a, b]);
-    await expect(etcd.etcdctl(c, 'put', 'lost', 'value', '--command-timeout=1s')).rejects.toThrow(/deadline exceeded/);
+    // The server gets the deadline too, and may report it first.
+    await expect(etcd.etcdctl(c, 'put', 'lost', 'value', '--command-timeout=1s')).rejects.toThrow(/deadline exceeded|request timed out/);
     await heal();
     await c.powerOff();
     await until(async () => (await etcd.etcdctl(a, 'put', 'key', 'value').catch(String)) === 'OK\n', 'the majority took no write');
