@@ -16,6 +16,7 @@ import { benchPreview } from './preview.ts';
 import { benchQueries } from './queries.ts';
 import { benchRecording } from './recording.ts';
 import { benchRecover } from './recover.ts';
+import { benchRequests } from './requests.ts';
 import { benchRestore } from './restore.ts';
 import { benchRss } from './rss.ts';
 import { benchSampling } from './sampling.ts';
@@ -49,6 +50,8 @@ const USAGE = `npm run bench -- NAME
     [--recorded 10]                    how many of them also record a change log
   watch [--clusters 300]             duration and requests of one poll of all clusters in one bucket
     [--backups 20]                     how many backups each has
+  requests [--gib 0.15]              S3 requests of a daemon with hourly backups; takes 70 minutes
+    [--backups 24]                     how many backups it keeps
   stall [--rounds 5] [--gib 0.6]     longest gap in writes and lease renewals during a proof, against \`etcdctl endpoint hashkv --cluster\`
   get [--rounds 5] [--gib 2]         time to read one key from a backup in S3
   catalog [--rounds 5]               CPU time and memory of commands with many backups in the store
@@ -120,6 +123,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),
   page: () => benchPage({ gib: gib(0.5), clusters: Number(values.clusters ?? 20), backups: Number(values.backups ?? 500) }),
   watch: () => benchWatch({ clusters: Number(values.clusters ?? 300), backups: Number(values.backups ?? 20) }),
+  requests: () => benchRequests({ gib: gib(0.15), backups: Number(values.backups ?? 24) }),
   verify: () => benchVerify(comparison),
   stall: () => benchStall({ rounds: Number(values.rounds), gib: gib(0.6) }),
   defrag: () => benchDefrag({ rounds: Number(values.rounds), gib: gib(0.6) }),
