@@ -32,8 +32,8 @@ afterAll(async () => {
 });
 
 /** Runs the check before and after `act`, and returns the second report. */
-async function runCheckAround(act: () => Promise<void>, by: 'operator' | 'schedule' = 'operator'): Promise<CheckReport> {
-  const { config, context } = product({ directory, cluster });
+async function runCheckAround(act: () => Promise<void>, by: 'operator' | 'schedule' = 'operator', checked = cluster): Promise<CheckReport> {
+  const { config, context } = product({ directory, cluster: checked });
   const runCheck = (memory: DoctorState) => runDoctor(config.clusters['main']!, { by, checks: ['leadership'], memory }, context());
   // With a metrics sample in the state, the doctor does not wait for a second sample.
   const { memory } = await runCheck({ figures: {}, learned: {} });
@@ -93,15 +93,19 @@ test('delayed peer messages are attributed to the network', async () => {
 });
 
 test('high latency to one member calls for different timings', async () => {
-  const far = await cluster.leader();
-  const [near] = await cluster.followers();
-  const report = await runCheckAround(async () => {
-    await cluster.delayPeers(far, 150);
+  // The round-trip times of the shared cluster still include the pauses and delays of earlier tests.
+  await using fresh = await startCluster({ minor: '3.7', members: 3, wires: true });
+  const far = await fresh.leader();
+  const [near] = await fresh.followers();
+  const farId = (await far.status()).memberId.toString(16);
+  const roundTripToFar = new RegExp(`round_trip_time_seconds_count\\{To="${farId}"\\} [1-9]`);
+  const addLatency = async (): Promise<void> => {
+    await fresh.delayPeers(far, 150);
     // A member measures its first round trips 5 s after it starts, and then every 30 s.
     await near!.restart();
-    await until(async () => /round_trip_time_seconds_count\{.*\} [1-9]/.test(await fetchMetrics(near!)), 'no round trip was measured');
-  }, 'schedule');
-  cluster.healNetwork();
+    await until(async () => roundTripToFar.test(await fetchMetrics(near!)), `no round trip to ${far.name} was measured`);
+  };
+  const report = await runCheckAround(addLatency, 'schedule', fresh);
   const [finding] = report.findings;
   expect(finding).toMatchObject({ code: 'slow-peers', subject: expect.stringContaining(far.name) });
   const steps = JSON.stringify(finding?.steps);
