@@ -32,8 +32,7 @@ clusters:
     # The daemon prunes after each backup. It keeps every backup that one of these rules selects, and always the
     # last verified one.
     retention:
-      keepLast: 6
-      keepHourly: 24
+      keepWithin: 2d # every backup, so that the ones after a mistake do not displace the one before it
       keepDaily: 7
       keepWeekly: 5
       keepMonthly: 12

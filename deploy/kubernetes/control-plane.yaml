@@ -26,10 +26,9 @@ data:
           platform: kubeadm
         retention:
           keepDaily: 7
-          keepHourly: 24
-          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
+          keepWithin: 2d
         tls:
           caFile: /etc/kubernetes/pki/etcd/ca.crt
           certFile: /etc/kubernetes/pki/etcd/healthcheck-client.crt
@@ -66,7 +65,7 @@ spec:
         app.kubernetes.io/name: etcd-warden
       annotations:
         # A configuration change triggers a rollout.
-        checksum/config: 6d55cf2a21335d9964633a09ded6930e5a38e6d9057fd57c3f5da61e437e5851
+        checksum/config: 1598b847ba4a191c59a5ce53d0613d7d1c625c2976bc472e3fa6ab37505d8b38
     spec:
       # etcd-warden does not use the Kubernetes API.
       automountServiceAccountToken: false

@@ -31,10 +31,9 @@ data:
           enabled: true
         retention:
           keepDaily: 7
-          keepHourly: 24
-          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
+          keepWithin: 2d
         tls:
           caFile: /etc/etcd-tls/ca.crt
           certFile: /etc/etcd-tls/tls.crt

@@ -26,10 +26,9 @@ data:
         - https://10.0.0.3:2379
         retention:
           keepDaily: 7
-          keepHourly: 24
-          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
+          keepWithin: 2d
         tls:
           caFile: /etc/etcd-tls/ca.crt
           certFile: /etc/etcd-tls/tls.crt
@@ -67,7 +66,7 @@ spec:
         app.kubernetes.io/name: etcd-warden
       annotations:
         # A configuration change triggers a rollout.
-        checksum/config: 62b96f354eb0596a2bda676ec1aa10aaa12e2afb3667593ee4a127de51da87ab
+        checksum/config: 0cb94c350f1f874c9d3726de57105a28d27c9d7e1ea952c44c8e65ad0dcec615
     spec:
       # etcd-warden does not use the Kubernetes API.
       automountServiceAccountToken: false

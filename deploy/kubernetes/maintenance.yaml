@@ -28,10 +28,9 @@ data:
         - https://etcd-2.etcd:2379
         retention:
           keepDaily: 7
-          keepHourly: 24
-          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
+          keepWithin: 2d
         tls:
           caFile: /etc/etcd-tls/ca.crt
           certFile: /etc/etcd-tls/tls.crt

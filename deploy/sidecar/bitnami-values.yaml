@@ -13,7 +13,7 @@ etcdWarden:
       prefix: main
   # Options of the cluster (docs/configuration.md). They take precedence over those that follow from the release.
   cluster:
-    retention: { keepLast: 6, keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
+    retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
     # A drill needs an etcd binary, which the image lacks.
     drill: { schedule: 'off' }
 

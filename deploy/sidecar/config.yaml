@@ -19,7 +19,7 @@ data:
           keyFile: /etc/etcd-tls/tls.key
         # EDIT: remove this for an etcd without a password. The password is `etcd-password` in the Secret etcd-warden.
         user: root
-        retention: { keepLast: 6, keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
+        retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
         # A drill needs an etcd binary, which the image lacks.
         drill: { schedule: 'off' }
     stores:

@@ -1,5 +1,6 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
+import { meanGapMs } from '../config/formats/cron.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
@@ -13,7 +14,6 @@ import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { drillBytesOf } from '../restore-build/scratch/scratch-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
-import { formatBytes } from '../util/units.ts';
 import { resolveLinks } from './directories.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
@@ -133,7 +133,7 @@ async function addDiskSettings(
   etcd: ChosenEtcd,
   identity: IdentitySource | undefined,
 ): Promise<string[]> {
-  const { drill, endpoints, retention, dataDir = etcd.dataDir } = config.clusters[draft.cluster]!;
+  const { backup, drill, endpoints, retention, dataDir = etcd.dataDir } = config.clusters[draft.cluster]!;
   const databaseBytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
   const stores = Object.values(config.stores);
   const paths = stores.flatMap((store) => (store.type === 'local' ? [store.path] : []));
@@ -150,12 +150,9 @@ async function addDiskSettings(
   }
   if (!Object.keys(retention).some((name) => name.startsWith('keep') && draft.has(draft.option(`retention.${name.replace(/Ms$/, '')}`)))) {
     const freeBytes = Math.min(...(await Promise.all(paths.map(async (path) => (await readNearestFreeBytes(path)) ?? Infinity))));
-    const { rules, backups, fit } = retentionFor(databaseBytes, freeBytes);
-    for (const [name, value] of Object.entries(rules)) draft.set(draft.option(`retention.${name}`), value);
-    if (fit !== 'usual')
-      warnings.push(
-        `the database has ${formatBytes(databaseBytes)} and the store only ${formatBytes(freeBytes)} free, so retention keeps ${backups} backups${fit === 'too-large' ? '; even these may fill the disk' : ''}`,
-      );
+    const { options, warning } = retentionFor(databaseBytes, freeBytes, meanGapMs(backup.schedule.cron, new Date()));
+    for (const [name, value] of Object.entries(options)) draft.set(draft.option(`retention.${name}`), value);
+    if (warning !== undefined) warnings.push(warning);
   }
   const [schedule, sharedDisk] = [draft.option('drill.schedule'), draft.option('drill.sharedDisk')];
   const scratch = drill.folder ?? config.stateDir;

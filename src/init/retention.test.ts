@@ -1,14 +1,24 @@
 import { expect, test } from 'vitest';
+import { optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { retentionFor } from './retention.ts';
 
 const GIB = 2 ** 30;
 
+test.each([Infinity, 138])('a store with %d GiB free gets the recommended retention, without a warning', (free) => {
+  expect(retentionFor(GIB, free * GIB)).toEqual({ options: optionsOf(RECOMMENDED) });
+});
+
 test.each([
-  ['a bucket', 8, undefined, 48, 'usual'],
-  ['a large disk', 1, 98, 48, 'usual'],
-  ['a disk that is slightly too small', 1, 97, 17, 'reduced'],
-  ['a small disk', 1, 10, 4, 'reduced'],
-  ['a disk that is nearly full', 1, 9, 4, 'too-large'],
-])('the backups take at most half of %s', (_name, database, free, backups, fit) => {
-  expect(retentionFor(database * GIB, free === undefined ? undefined : free * GIB)).toMatchObject({ backups, fit });
+  [137, /keeps 35 backups .*removed after 1d2h$/],
+  [40, /keeps 15 backups .*removed after 6h$/],
+  [10, /keeps 4 backups \(keepLast 3, keepDaily 2\)\. .*after 3 more backups$/],
+  [9, /even these may fill the disk/],
+])('a store with %d GiB free gets fewer backups, and a warning says what that costs', (free, cost) => {
+  const { warning } = retentionFor(GIB, free * GIB);
+  expect(warning).toContain('too small for the recommended retention');
+  expect(warning).toMatch(cost);
+});
+
+test('a faster schedule needs a larger disk', () => {
+  expect(retentionFor(GIB, 138 * GIB, 300_000).warning).toContain('too small');
 });

@@ -1,30 +1,44 @@
 /** Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs. */
+import { keptCountOf } from '../retention/forecast.ts';
+import { NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
+import { describePolicy } from '../retention/rules.ts';
+import type { KeepRules } from '../retention/types.ts';
+import { formatBytes, formatDuration } from '../util/units.ts';
 
-type Rules = Readonly<Record<string, number>>;
+const HOUR_MS = 3_600_000;
 
-const USUAL: Rules = { keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 };
-const SMALLEST: Rules = { keepLast: 2, keepDaily: 2 };
-const CHOICES: readonly Rules[] = [USUAL, { keepHourly: 6, keepDaily: 7, keepWeekly: 4 }, { keepLast: 2, keepDaily: 7 }, SMALLEST];
+const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
+const CHOICES: readonly KeepRules[] = [
+  RECOMMENDED,
+  { ...NO_RULES, keepWithinMs: 26 * HOUR_MS, keepDaily: 7, keepWeekly: 4 },
+  { ...NO_RULES, keepWithinMs: 6 * HOUR_MS, keepDaily: 7, keepWeekly: 4 },
+  { ...NO_RULES, keepLast: 3, keepDaily: 7 },
+  SMALLEST,
+];
 
 export interface RetentionChoice {
-  readonly rules: Rules;
-  /** The highest number of backups that the rules keep. */
-  readonly backups: number;
-  readonly fit: 'usual' | 'reduced' | 'too-large';
+  /** The options under `retention`. */
+  readonly options: Readonly<Record<string, string | number>>;
+  /** Set if the recommended rules do not fit. */
+  readonly warning?: string;
 }
 
 /**
  * Backups may take half of the free space; etcd and drills need the rest. Each counts with the size of the database,
  * so what compression saves is the room for growth.
- * @param freeBytes undefined for an object store
+ * @param freeBytes Infinity for an object store
  */
-export function retentionFor(databaseBytes: number, freeBytes: number | undefined): RetentionChoice {
+export function retentionFor(databaseBytes: number, freeBytes: number, intervalMs = HOUR_MS): RetentionChoice {
   // Pruning runs after the next backup has been stored.
-  const rules = CHOICES.find((each) => (countOf(each) + 1) * databaseBytes <= (freeBytes ?? Infinity) / 2);
-  const fit = rules === undefined ? 'too-large' : rules === USUAL ? 'usual' : 'reduced';
-  return { rules: rules ?? SMALLEST, backups: countOf(rules ?? SMALLEST), fit };
-}
-
-function countOf(rules: Rules): number {
-  return Object.values(rules).reduce((sum, each) => sum + each, 0);
+  const neededBytesOf = (rules: KeepRules): number => 2 * (keptCountOf(rules, intervalMs) + 1) * databaseBytes;
+  const fits = (rules: KeepRules): boolean => neededBytesOf(rules) <= freeBytes;
+  const rules = CHOICES.find(fits) ?? SMALLEST;
+  if (rules === RECOMMENDED) return { options: optionsOf(rules) };
+  const limit = rules.keepWithinMs > 0 ? formatDuration(rules.keepWithinMs) : `${rules.keepLast} more backups`;
+  const sentences = [
+    `the disk is too small for the recommended retention: a database of ${formatBytes(databaseBytes)} needs ${formatBytes(neededBytesOf(RECOMMENDED))}, and the store has ${formatBytes(freeBytes)} free`,
+    `Instead, retention keeps ${keptCountOf(rules, intervalMs)} backups (${describePolicy(rules)})${fits(rules) ? '' : ', and even these may fill the disk'}`,
+    `The last backup before a mistake can be removed after ${limit}`,
+  ];
+  return { options: optionsOf(rules), warning: sentences.join('. ') };
 }

@@ -4,11 +4,11 @@
  */
 import { formatDuration } from '../util/units.ts';
 import { calendarNames, type CalendarNames } from './calendar.ts';
-import type { RetentionBackup, RetentionPolicy } from './types.ts';
+import type { KeepRules, RetentionBackup, RetentionPolicy } from './types.ts';
 
 interface Rule {
   readonly name: string;
-  readonly count: (policy: RetentionPolicy) => number;
+  readonly count: (policy: KeepRules) => number;
   readonly period: (backup: Pick<RetentionBackup, 'id'>, names: CalendarNames) => string;
   /** `kept` counts from 1. */
   readonly reason: (period: string, kept: number, count: number) => string;
@@ -34,12 +34,12 @@ function namesOf(backup: Pick<RetentionBackup, 'timeMs'>, { timeZone }: Retentio
   return names;
 }
 
-export function isEmptyPolicy(policy: RetentionPolicy): boolean {
+export function isEmptyPolicy(policy: KeepRules): boolean {
   return policy.keepWithinMs <= 0 && RULES.every(({ count }) => count(policy) <= 0);
 }
 
 /** Describes a policy with the names of its options: `keepLast 3, keepDaily 7`. */
-export function describePolicy(policy: RetentionPolicy): string {
+export function describePolicy(policy: KeepRules): string {
   const rules = RULES.flatMap(({ name, count }) => (count(policy) > 0 ? `${name} ${count(policy)}` : []));
   if (policy.keepWithinMs > 0) rules.push(`keepWithin ${formatDuration(policy.keepWithinMs)}`);
   return rules.join(', ') || 'keep all';

@@ -13,6 +13,8 @@ export interface RetentionPolicy {
   readonly maxRemovals: number;
 }
 
+export type KeepRules = Omit<RetentionPolicy, 'timeZone' | 'maxRemovals'>;
+
 /** The policy of a cluster, and those of its stores if any store has its own. */
 export interface ClusterPolicy extends RetentionPolicy {
   readonly stores?: Readonly<Record<string, RetentionPolicy>>;

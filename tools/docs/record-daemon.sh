@@ -24,7 +24,7 @@ etcd --name m1 --data-dir /var/lib/etcd 2>/dev/null &
 retry 'etcdctl endpoint health'
 for number in $(seq 40); do seq "$number" 20000 | etcdctl put "/app/$number" >/dev/null; done
 
-show 'etcd-warden run --to /srv/backups --keep-daily 7 --log-format text &'
+show 'etcd-warden run --to /srv/backups --keep-within 2d --keep-daily 7 --keep-weekly 5 --keep-monthly 12 --log-format text &'
 retry 'curl --fail localhost:9378/readyz'
 sleep 10
 show 'curl -s localhost:9378/readyz'

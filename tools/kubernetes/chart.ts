@@ -12,6 +12,7 @@ import { LISTS, type Option } from '../../src/config/options/option.ts';
 import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retention.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { DAEMON_ONLY_OPTIONS } from '../../src/daemon/once/unused-options.ts';
+import { optionsOf, RECOMMENDED } from '../../src/retention/recommended.ts';
 import { program } from '../programs.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -43,6 +44,7 @@ function filesInChart(): Files {
   const values = valuesOf(text);
   return {
     'deploy/helm/etcd-warden/files/defaults.json': `${JSON.stringify(parseDocument(text), null, 2)}\n`,
+    'deploy/helm/etcd-warden/files/retention.json': `${JSON.stringify(optionsOf(RECOMMENDED), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/daemon-only.json': `${JSON.stringify(DAEMON_ONLY_OPTIONS, null, 2)}\n`,
     'deploy/helm/etcd-warden/files/etcd-warden.rules.yaml': readFileSync(join(ROOT, 'deploy/prometheus/etcd-warden.rules.yaml'), 'utf8'),
     'deploy/helm/etcd-warden/values.schema.json': `${JSON.stringify(chartSchema(values), null, 2)}\n`,

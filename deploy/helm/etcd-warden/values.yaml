@@ -11,6 +11,8 @@ config:
   stores: {}
 
 # Default options for every cluster in `config.clusters`. `config.stores.NAME.retention` replaces the retention rules for one store.
+# Unless you set a keep rule, clusters get the recommended retention, `{ keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }`.
+# Your own rules are merged over these counts instead, so set `keepWithin` too.
 clusterDefaults:
   retention:
     keepLast: 6

@@ -70,11 +70,12 @@ describe('cron expressions', () => {
     expect(checkCron(expression, 'UTC', NOW)).toMatch(reason);
   });
 
-  test('runGaps returns the shortest and the longest time between two runs', () => {
-    expect(runGaps('0 * * * *', NOW)).toEqual({ shortestMs: 3_600_000, longestMs: 3_600_000 });
-    expect(runGaps('* 9-17 * * 1-5', NOW)).toEqual({ shortestMs: 60_000, longestMs: (2 * 24 + 15) * 3_600_000 + 60_000 });
+  test('runGaps returns the shortest, the longest and the mean time between two runs', () => {
+    expect(runGaps('0 * * * *', NOW)).toEqual({ shortestMs: 3_600_000, longestMs: 3_600_000, meanMs: 3_600_000 });
+    expect(runGaps('* 9-17 * * 1-5', NOW)).toMatchObject({ shortestMs: 60_000, longestMs: (2 * 24 + 15) * 3_600_000 + 60_000 });
     expect(runGaps('0 0 29 feb *', NOW).longestMs).toBe(1461 * 86_400_000);
-    expect(runGaps('*/10 * * * * *', NOW)).toEqual({ shortestMs: 10_000, longestMs: 10_000 });
+    expect(runGaps('*/10 * * * * *', NOW)).toEqual({ shortestMs: 10_000, longestMs: 10_000, meanMs: 10_000 });
+    expect(runGaps('0 1,2 * * 0', NOW).meanMs).toBe(3.5 * 86_400_000);
   });
 
   test('runGaps agrees with the runs of croner', () => {

@@ -46,11 +46,11 @@ export function isTimeZone(name: string, now: Date): boolean {
 }
 
 /**
- * Returns the shortest and the longest interval between two runs, ignoring clock changes. It is computed from the
+ * Returns the shortest, the longest and the mean interval between two runs, ignoring clock changes. It is computed from the
  * fields: a schedule for every minute of office hours has 2400 runs before its first weekend, so calling croner for
  * each run would be slow.
  */
-export function runGaps(expression: string, now: Date): { shortestMs: number; longestMs: number } {
+export function runGaps(expression: string, now: Date): { shortestMs: number; longestMs: number; meanMs: number } {
   const fields = expression.trim().split(/\s+/);
   const [second, minute, hour, day, month, weekday] = fields.length === 5 ? ['0', ...fields] : fields;
   const seconds = expand(second!, 0, 59);
@@ -67,6 +67,8 @@ export function runGaps(expression: string, now: Date): { shortestMs: number; lo
     longest = Math.max(longest, time - times[index - 1]!);
   }
   let last: number | undefined;
+  let first: number | undefined;
+  let runDays = 0;
   // Without days of the month and months, the schedule repeats every week.
   const probedDays = day === '*' && month === '*' ? 15 : PROBED_DAYS;
   for (let ahead = 0; ahead < probedDays; ahead += 1) {
@@ -77,9 +79,17 @@ export function runGaps(expression: string, now: Date): { shortestMs: number; lo
       shortest = Math.min(shortest, gap);
       longest = Math.max(longest, gap);
     }
+    first ??= ahead;
     last = ahead;
+    runDays += 1;
   }
-  return { shortestMs: shortest * 1000, longestMs: longest * 1000 };
+  const meanDays = runDays > 1 ? (last! - first!) / (runDays - 1) : probedDays;
+  return { shortestMs: shortest * 1000, longestMs: longest * 1000, meanMs: (meanDays * DAY_S * 1000) / times.length };
+}
+
+/** Returns undefined for a schedule that is off. */
+export function meanGapMs(expression: string | undefined, now: Date): number | undefined {
+  return expression === undefined ? undefined : runGaps(expression, now).meanMs;
 }
 
 /** Returns the numbers that match a field, in ascending order. */

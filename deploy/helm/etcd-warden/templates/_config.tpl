@@ -38,6 +38,9 @@
   {{- fail (printf "config.clusters.%s.endpoints is empty: set the etcd client URLs, such as https://10.0.0.1:2379" $name) -}}
   {{- end -}}
   {{- $merged := mergeOverwrite (deepCopy $general) (deepCopy $known) $given -}}
+  {{- if not (include "etcd-warden.hasOwnKeepRules" (list $ $given)) -}}
+    {{- $_ := set $merged "retention" (include "etcd-warden.recommendedRetention" (list $ $merged) | fromYaml) -}}
+  {{- end -}}
   {{- if and (include "etcd-warden.backupsOff" $merged) (include "etcd-warden.isFirstRelease" $) -}}
   {{- fail "backup.enabled=false needs a newer image than 0.1.0: remove image.tag, or set a newer one" -}}
   {{- end -}}

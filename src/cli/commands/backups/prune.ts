@@ -2,6 +2,7 @@ import type { PruneLine, PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { ChangesLine } from '../../../changes/remove-segments.ts';
 import { formatBytes, formatDuration } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
+import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
 import { RETENTION_FLAGS, YES } from '../../flags.ts';
 import { withWarnings } from '../../output/json.ts';
 import { confirm } from '../../output/prompt.ts';
@@ -16,7 +17,7 @@ export const definition = defineCommand({
   exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so only stores that are short of space were pruned' },
   examples: [
     ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
-    ['etcd-warden prune --from /var/backups/etcd --keep-daily 14 --keep-last 3', 'without a configuration file'],
+    [`etcd-warden prune --from /srv/backups ${RECOMMENDED_FLAGS}`, 'without a configuration file'],
   ],
   options: [['--dry-run', 'only show what would be removed'], YES],
   shows: [...RETENTION_FLAGS, 'changes-keep'],
@@ -27,7 +28,7 @@ export const definition = defineCommand({
       if (settings === undefined)
         throw usageError(
           `cluster ${cluster} has no retention rules`,
-          'add it to the configuration file, or use rules such as --keep-last without a file',
+          'add it to the configuration file, or use rules such as --keep-within without a file',
         );
       const { pruneCluster } = await import('../../../backup/cleanup/prune.ts');
       const dryRun = invocation.options.dryRun === true;

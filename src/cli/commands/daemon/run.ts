@@ -1,4 +1,5 @@
 import { asError, usageError } from '../../../errors.ts';
+import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
 import { defineCommand } from '../../command.ts';
 import { RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
 import { ONCE_FLAGS } from '../../once/flags.ts';
@@ -17,7 +18,7 @@ export const definition = defineCommand({
   },
   examples: [
     ['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit'],
-    ['etcd-warden run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd --keep-last 24', 'from a timer or a CronJob'],
+    [`etcd-warden run --once --to /srv/backups ${RECOMMENDED_FLAGS}`, 'from a timer or a CronJob'],
   ],
   options: ONCE_FLAGS,
   shows: ['to', ...RETENTION_FLAGS, 'schedule', 'changes-keep', 'recipients', 'http-listen', 'log-level'],
