@@ -3,7 +3,7 @@ import { dataKey, filesKey } from '../format/object-keys.ts';
 import { IMPORTED_LINEAGE, timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
-import { generationsOf } from './history/generations.ts';
+import { generationsOf, confirmedLineages } from './history/generations.ts';
 import { withImportTimes } from './history/import-times.ts';
 import { withLaggingMarked } from './history/lagging.ts';
 import { evaluateDifference, namedMembers } from './majority.ts';
@@ -14,6 +14,7 @@ import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 import { FACT_SCHEMA } from '../format/facts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
 import { isAfterRecovery, successionsOf, supersederOf } from './history/successions.ts';
+import { withEmptiedMarked } from './history/emptied.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<Check['level']>[];
 
@@ -52,7 +53,7 @@ function combineBackups(
   const dated = sortByDataAge(withImportTimes(withSameLineages(found)), (backup) => records.some((each) => isAfterRecovery(backup, each)));
   const withSuperseders =
     records.length === 0 ? dated : dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
-  const backups = withLaggingMarked(withSuperseders);
+  const backups = withEmptiedMarked(withLaggingMarked(withSuperseders), confirmedLineages(dated, sorted));
   const generations = generationsOf(backups, sorted);
   return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
 }

@@ -4,6 +4,7 @@ import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
+import { requireLatestWithData } from './history/emptied.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =
@@ -23,11 +24,12 @@ const MAX_LISTED_CANDIDATES = 5;
  * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
  *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
  *   scheduled for 10:00.
- * @throws WardenError `nothing-found`, `ambiguous`
+ * @throws WardenError `nothing-found`, `ambiguous`; `refused` if `latest` would be an emptied cluster
  */
 export function findBackup(catalog: Catalog, reference: string): Backup {
   const { cluster, backups } = catalog;
   if (reference === 'latest') {
+    requireLatestWithData(catalog);
     const own = backups.filter((backup) => !isImported(backup));
     return newestOf(own.some(({ state }) => state !== 'damaged') ? own : backups, catalog, '');
   }
@@ -85,7 +87,9 @@ export function unsignedBackups({ backups, oddities }: Pick<Catalog, 'backups' |
 }
 
 function newestOf(backups: readonly Backup[], catalog: Catalog, period: string): Backup {
-  const counting = backups.filter(({ supersededBy, behind }) => supersededBy === undefined && behind === undefined);
+  const counting = backups.filter(
+    ({ supersededBy, behind, emptiedAfter }) => supersededBy === undefined && behind === undefined && emptiedAfter === undefined,
+  );
   const found =
     counting.findLast(({ copies }) => copies.some(({ verified }) => verified)) ?? counting.findLast(({ state }) => state !== 'damaged');
   if (found !== undefined) return found;

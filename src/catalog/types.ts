@@ -66,6 +66,8 @@ export interface Backup {
   readonly supersededBy?: string | undefined;
   /** The ID of an earlier, verified backup of this generation with a higher revision. Such a backup is used only by its ID. */
   readonly behind?: string | undefined;
+  /** The ID of the last backup from before the cluster lost its data. Such a backup is used only by its ID. */
+  readonly emptiedAfter?: string | undefined;
   /** Set if members had different data, and the backup has the data of a majority of the voters. */
   readonly difference?: Difference;
   /** The proof from the manifest, or from a later hash comparison with the members. */

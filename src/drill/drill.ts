@@ -31,7 +31,7 @@ import type { RecoveryPointInputs } from '../restore/changes/database.ts';
 import type { RecoveryPoint } from '../restore/changes/types.ts';
 import { randomRecoveryPoint } from '../restore/changes/random-recovery-point.ts';
 import { sourceOfRecoveryPoint } from '../restore/changes/point-in-time-source.ts';
-import { chooseBackup } from '../restore/choose-backup.ts';
+import { newestGoodBackup } from '../restore/choose-backup.ts';
 import { refused, usageError } from '../restore-build/errors.ts';
 import { sourceOfBackup } from '../restore-build/snapshot-source.ts';
 import { chooseServer } from './choose-server.ts';
@@ -135,8 +135,7 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
             },
           )
         : undefined;
-    backup =
-      pointInTime?.backup ?? (id === undefined ? chooseBackup(catalog, { latest: true }, context.now()).backup : findBackup(catalog, id));
+    backup = pointInTime?.backup ?? (id === undefined ? newestGoodBackup(catalog) : findBackup(catalog, id));
     const what = `${backup.id}${pointInTime === undefined ? '' : ` with the changes up to revision ${pointInTime.revision}`}`;
     context.progress({ step: 'drill', message: `running a restore drill of ${what} from ${store.name}`, subject: store.name });
     const { encryption } = backup.manifest.stored;

@@ -18,6 +18,7 @@ const fullManifest: Required<Manifest> = {
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 1,
+  empty: true,
   voters: 3,
   proof: { revision: '1', compactRevision: '1', hash: 1, members: ['m1'], tookMs: 1, bytes: 1 },
   unproved: { code: 'x', reason: 'x' },

@@ -102,6 +102,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
     encryption: oneOf('none', 'age'),
   }),
   keyCount: optional(integer),
+  empty: optional(onlyTrue),
   voters: optional(integer),
   proof: optional(readProof),
   unproved: optional(record<NonNullable<Manifest['unproved']>>({ code: text, reason: text })),

@@ -79,6 +79,8 @@ export interface Manifest {
     readonly encryption: 'none' | 'age';
   };
   readonly keyCount?: number;
+  /** The database has only records of etcd-warden's own keys. Absent in old manifests. */
+  readonly empty?: true;
   /** The number of voters in the member list. */
   readonly voters?: number;
   readonly proof?: Proof;

@@ -273,8 +273,8 @@ async function describeOrigin({ current, stored, probe }: Situation, { summary, 
 function revisionsOf({ revision, stored }: Situation, prepared: PreparedRestore, { inputs }: RecoverContext): Proposal['revisions'] {
   const { request } = prepared;
   const source = revisionReached(prepared);
-  const newest = stored?.revision ?? inputs.catalog?.backups.at(-1)?.manifest.revision ?? 0;
-  const seen = maxOf(revision, BigInt(newest), source);
+  const newest = inputs.catalog?.backups.at(-1)?.manifest.revision ?? 0;
+  const seen = maxOf(revision, stored?.revision ?? 0n, BigInt(newest), source);
   const { bump } = request.content;
   const automatic = bump === 'auto' && request.source.kubernetes === true ? DEFAULT_REVISION_BUMP + seen - source : undefined;
   return { source, seen, bump: typeof bump === 'object' ? bump.by : automatic };

@@ -5,7 +5,7 @@
 import { withFile } from '../archive/file-access.ts';
 import { type Bucket, openBolt } from '../boltdb/bolt.ts';
 import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
-import { type Catalog, isImported } from '../catalog/types.ts';
+import type { Catalog } from '../catalog/types.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { identityKey } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
@@ -13,7 +13,7 @@ import { displayKey } from '../inspect/display/text.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
 import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { isRevision, isTombstone } from '../mvcc/revision.ts';
-import { isEligible } from '../restore/choose-backup.ts';
+import { newestAcceptedBackup } from '../restore/choose-backup.ts';
 import type { DataDirectory } from '../member-data/inspect.ts';
 
 const SAMPLED_KEYS = 1_000n;
@@ -28,7 +28,7 @@ export function compareWithBackup(
   clusterId: string | undefined,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const backup = catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
+  const backup = catalog && newestAcceptedBackup(catalog);
   if (backup === undefined || backup.manifest.clusterId !== clusterId) return Promise.resolve(undefined);
   const { id, manifest } = backup;
   return compareWithFingerprints(disk, manifest.history?.records ?? [], { salt: saltOf(manifest), signal }).then(

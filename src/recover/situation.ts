@@ -6,7 +6,7 @@ import type { ListedMember } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { valueOf } from '../platform/settings.ts';
-import { isEligible } from '../restore/choose-backup.ts';
+import { isEligible, newestAcceptedBackup } from '../restore/choose-backup.ts';
 import { type DataDirectory, inspectDataDir } from '../member-data/inspect.ts';
 import { traceMembers } from '../member-data/member-traces.ts';
 import { parseInitialCluster } from '../restore-build/identity.ts';
@@ -182,21 +182,24 @@ function hasReached({ manifest }: Backup, clusterId: string | undefined, revisio
   return manifest.clusterId === clusterId && BigInt(manifest.revision) <= revision;
 }
 
-/** Probes the cluster of the newest backup, unless the cluster of this host continues or supersedes it. */
+/** Probes the cluster of the newest accepted backup, unless the cluster of this host continues or supersedes it. */
 async function probeStoredCluster(
   { newestBackup, membersInBackup }: Evidence,
   { current: { clusterId }, successions, revision }: IdentifiedCluster & Pick<Situation, 'revision'>,
   probe: AddressProbe,
-  { inputs: { catalog } }: RecoverContext,
+  context: RecoverContext,
 ): Promise<StoredCluster | undefined> {
-  if (newestBackup === undefined || hasReached(newestBackup, clusterId, revision)) return undefined;
-  const { id, manifest } = newestBackup;
+  const { catalog } = context.inputs;
+  const accepted = catalog && newestAcceptedBackup(catalog);
+  if (accepted === undefined || hasReached(accepted, clusterId, revision)) return undefined;
+  const { id, manifest } = accepted;
   const isSuperseded = clusterId !== undefined && supersededBy(successions, manifest.clusterId) === clusterId;
   if (isSuperseded) return undefined;
 
   const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
   const isRestored = clusterId !== manifest.clusterId && restores.some((each) => each.clusterId === clusterId);
-  const cluster = await probe.describe(manifest.clusterId, membersInBackup);
+  const members = accepted === newestBackup ? membersInBackup : await readMembersOf(accepted, context);
+  const cluster = await probe.describe(manifest.clusterId, members);
   return { ...cluster, backupId: id, revision: BigInt(manifest.revision), isRestored };
 }
 

@@ -7,7 +7,7 @@ import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-d
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
-import { chooseBackup, isEligible } from '../restore/choose-backup.ts';
+import { chooseBackup, newestAcceptedBackup } from '../restore/choose-backup.ts';
 import { refused } from '../restore-build/errors.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../member-data/data-dir-source.ts';
@@ -276,7 +276,7 @@ function fix(source: Source, prepared: PreparedRestore, { dataDir }: LocalMember
   return fixed;
 }
 
-/** Returns the argument that names the newest backup in advice. `--latest` would mean another one after the next backup. */
+/** Returns the argument that names the newest accepted backup in advice. `--latest` would mean another one after the next backup. */
 export function newestBackupIn({ inputs: { catalog } }: RecoverContext): string | undefined {
-  return catalog?.backups.findLast(isEligible)?.id;
+  return catalog && newestAcceptedBackup(catalog)?.id;
 }

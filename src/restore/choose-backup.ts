@@ -8,6 +8,7 @@ import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
 import { usageError } from '../restore-build/errors.ts';
 import { contestedIdsOf } from '../catalog/history/successions.ts';
+import { requireLatestWithData } from '../catalog/history/emptied.ts';
 
 /** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */
 export interface BackupSelector {
@@ -23,6 +24,8 @@ export interface ChosenBackup {
   /** Undefined means the newest revision, even if the user gave its number: both commands must create the same cluster. */
   readonly revision: bigint | undefined;
   readonly notes: readonly string[];
+  /** The IDs of the newer backups that could not be chosen. The notes say why. */
+  readonly skipped: readonly string[];
   /** Backups to try if this backup is damaged, newest first. */
   readonly older: readonly Backup[];
   /** The requested time (RFC 3339), and how much earlier the backup was taken. */
@@ -34,8 +37,8 @@ const HOUR_MS = 3_600_000;
 const MAX_LISTED = 3;
 
 /**
- * An imported, superseded, lagging, suspect or unverified backup is chosen only if the user specifies its ID.
- * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `revision-compacted`, `revision-future`
+ * An imported, superseded, lagging, emptied, suspect or unverified backup is chosen only if the user specifies its ID.
+ * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `refused`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
   requireOneSelector(selector);
@@ -43,8 +46,8 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
   const time = selector.at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
   if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined });
   if (selector.latest === true || reference === 'latest') {
-    if (catalog.backups.length === 0) throw noBackup(catalog);
-    const chosen = explainChoice(catalog, newestEligible(catalog, catalog.backups, 'exists'), revision, catalog.backups);
+    requireLatestWithData(catalog);
+    const chosen = explainChoice(catalog, newestGoodBackup(catalog), revision, catalog.backups);
     return { ...chosen, notes: [...newerUnsignedNotes(catalog, chosen.backup), ...chosen.notes] };
   }
   if (reference === undefined) return chooseByRevision(catalog, revision!);
@@ -67,10 +70,11 @@ function requireOneSelector({ reference, latest, at, revision }: BackupSelector)
 }
 
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
-function defectOf(backup: Backup): string | undefined {
+export function defectOf(backup: Backup): string | undefined {
   if (isImported(backup)) return 'it was imported';
   if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
+  if (backup.emptiedAfter !== undefined) return `its cluster had lost the data of backup ${backup.emptiedAfter}`;
   if (backup.behind !== undefined)
     return `its revision ${backup.manifest.revision} is lower than that of the earlier backup ${backup.behind}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;
@@ -82,6 +86,21 @@ function defectOf(backup: Backup): string | undefined {
 
 export function isEligible(backup: Backup): boolean {
   return defectOf(backup) === undefined;
+}
+
+/** @throws WardenError `nothing-found` */
+export function newestGoodBackup(catalog: Catalog): Backup {
+  if (catalog.backups.length === 0) throw noBackup(catalog);
+  return newestEligible(catalog, catalog.backups, 'exists');
+}
+
+/**
+ * Returns the backup that guards compare a cluster with. A schedule backs up whatever runs at the endpoints, so the
+ * backup of an unaccepted cluster is no evidence that this cluster is the right one.
+ */
+export function newestAcceptedBackup({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup | undefined {
+  const unaccepted = new Set(generations.filter(({ accepted }) => !accepted).map(({ lineage }) => lineage));
+  return backups.findLast((backup) => isEligible(backup) && !unaccepted.has(backup.manifest.lineage));
 }
 
 /** Whether some store lists all files of the backup. The files may still be damaged. */
@@ -254,9 +273,9 @@ export function explainChoice(
   }
   const own = catalog.backups.filter((each) => !isImported(each));
   const skipped = candidates.slice(candidates.indexOf(backup) + 1).filter((each) => !isImported(each));
-  const newest = own.findLast(({ supersededBy }) => supersededBy === undefined);
-  const otherGeneration =
-    newest !== undefined && !isImported(backup) && backup.supersededBy === undefined && newest.manifest.lineage !== manifest.lineage;
+  const newest = own.findLast(({ supersededBy, emptiedAfter }) => supersededBy === undefined && emptiedAfter === undefined);
+  const counts = !isImported(backup) && backup.supersededBy === undefined && backup.emptiedAfter === undefined;
+  const otherGeneration = newest !== undefined && counts && newest.manifest.lineage !== manifest.lineage;
   return {
     backup,
     revision: revision === BigInt(manifest.revision) ? undefined : revision,
@@ -270,6 +289,7 @@ export function explainChoice(
       ...(otherGeneration ? [`${id} is from an earlier generation of this cluster than the newest backup, ${newest.id}`] : []),
       ...catalog.unreachable.map(({ store, error }) => `store ${store} may contain newer backups, but cannot be read: ${error.message}`),
     ],
+    skipped: skipped.map((each) => each.id),
     older: own.filter((each) => each.asOfMs < backup.asOfMs && isEligible(each)).toReversed(),
     requested: undefined,
   };
@@ -278,8 +298,7 @@ export function explainChoice(
 /** After a cluster rebuild, the newest backup is the right choice. But it may also have been copied to this store by mistake. */
 function otherClusterNotes({ backups, generations }: Catalog, { id, manifest }: Backup): string[] {
   if (generations.find(({ lineage }) => lineage === manifest.lineage)?.accepted !== false) return [];
-  const accepted = new Set(generations.filter((each) => each.accepted).map(({ lineage }) => lineage));
-  const before = backups.findLast((each) => !isImported(each) && accepted.has(each.manifest.lineage) && isEligible(each));
+  const before = newestAcceptedBackup({ backups, generations });
   if (before === undefined) return [];
   return [
     `${id} MAY BE FROM A DIFFERENT CLUSTER (${manifest.clusterId}): only an operator can determine whether that cluster replaced cluster ${before.manifest.clusterId}, whose newest backup is ${before.id}`,

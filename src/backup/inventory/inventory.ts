@@ -28,6 +28,7 @@ import { type BackupLimit, limitsOf } from './limits.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
 import { backupsOfCluster, successionsOf } from '../../catalog/history/successions.ts';
 import type { Succession } from '../../format/succession.ts';
+import { type Mismatch, mismatchOf } from './mismatch.ts';
 
 /** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
 export interface BackupInventory {
@@ -70,6 +71,8 @@ export interface BackupInventory {
   readonly window?: RecoveryWindowJson;
   /** The newest generation, if an operator must still accept it. */
   readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
+  /** Set if the running cluster is not accepted, or has lost its data. */
+  readonly mismatch?: Mismatch | undefined;
   /** The succession records in the stores. Absent if there are none. */
   readonly successions?: readonly Succession[];
   /** The newest backup of the generation that the running cluster should continue. Absent without backups. */
@@ -233,6 +236,7 @@ export function inventoryOf(
     ...(window === undefined ? {} : { window: windowJson(window) }),
     ...(unsigned.length === 0 ? {} : { unsigned }),
     ...historyOf(catalog, generation?.lineage),
+    mismatch: generation && mismatchOf(catalog, generation),
     unaccepted:
       generation === undefined || generation.accepted ? undefined : { lineage: generation.lineage, clusterId: generation.clusterId },
   };

@@ -20,6 +20,7 @@ import { type SideChoice, withUnseenDivergence } from '../take/side-choice.ts';
 import { findV2Data } from '../take/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
+import { hasClientRecords } from '../take/client-records.ts';
 
 export interface RunningChecks {
   /** Compares the snapshot with earlier backups and the change log. */
@@ -75,6 +76,8 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const { attempt } = streamed;
   await checks.sharedDeviceCheck;
   await historyCheck.recordFingerprints(attempt.db, attempt.head);
+  const isIntact = !('failure' in attempt.scanResult);
+  const isEmpty = isIntact && !(await hasClientRecords(attempt.db, run.cluster.keyPrefix, run.context.signal));
   const storedFiles = await files?.waitForArchive();
   const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
   await warnOfRestoreLimits(run, checks, received);
@@ -82,7 +85,7 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
 
   const { assignment, history } = historyCheck;
   const follows = earlierLineages(run.catalog, assignment.lineage);
-  return { streamed, assignment, follows, history, verdict, files: storedFiles, kubernetes };
+  return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
 }
 
 async function warnOfSharedDevice({ cluster, view, warn }: SnapshotRun, directory: string): Promise<void> {

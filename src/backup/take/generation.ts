@@ -12,6 +12,8 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { newLineage, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
+import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
+import { howToRecover } from '../inventory/mismatch.ts';
 
 export interface LineageAssignment {
   readonly lineage: string;
@@ -116,8 +118,10 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
     return { ...opened, opens, announced: true };
   }
   if (request.onNewGeneration === 'refuse' && !request.acceptCluster) {
+    const accepted = newestAcceptedBackup(catalog);
+    const wayBack = accepted === undefined ? '' : `if it has lost its data, ${howToRecover(accepted.id)}; `;
     throw new WardenError('refused', `cluster ${request.cluster} does not match its earlier backups: ${reason}`, {
-      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under `clusters` if you use a configuration file',
+      hint: `${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
     });
   }
   return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };

@@ -42,6 +42,8 @@ export interface CheckedSnapshot {
   readonly streamed: StreamedSnapshot;
   readonly assignment: LineageAssignment;
   readonly follows: readonly string[];
+  /** No client has written to the database. */
+  readonly isEmpty: boolean;
   readonly history: NonNullable<Manifest['history']>;
   readonly verdict: BackupVerdict;
   readonly files: Manifest['files'];
@@ -57,7 +59,7 @@ export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' 
 }
 
 export function composeManifest(
-  { streamed, assignment, follows, history, verdict, files, kubernetes }: CheckedSnapshot,
+  { streamed, assignment, follows, isEmpty, history, verdict, files, kubernetes }: CheckedSnapshot,
   facts: BackupFacts,
 ): Manifest {
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
@@ -85,6 +87,7 @@ export function composeManifest(
     marks,
     ...contentFields(head, encoded),
     ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
+    ...(isEmpty && { empty: true }),
     ...(voters === undefined ? {} : { voters }),
     ...proofOf(verdict),
     history,

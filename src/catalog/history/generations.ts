@@ -27,11 +27,7 @@ export function generationsOf(
   const started = firsts.filter((backup) => !isImported(backup));
   const records = successionsOf({ acceptances });
   const isSuperseded = ({ manifest }: Pick<Backup, 'manifest'>): boolean => supersededBy(records, manifest.clusterId) !== undefined;
-  const accepted = new Set([
-    ...acceptances.flatMap((each) => acceptedLineage(each, started) ?? []),
-    // No clock decides here, because the ID of a successor is never reused.
-    ...records.flatMap(({ successor }) => started.find(({ manifest }) => manifest.clusterId === successor)?.manifest.lineage ?? []),
-  ]);
+  const accepted = confirmedLineages(backups, acceptances);
   const lastAccepted = started.findLastIndex(({ manifest }) => accepted.has(manifest.lineage));
   // The generation of a superseded cluster is not the current one, even if it started last.
   const current = started.findLast((first) => !isSuperseded(first));
@@ -45,6 +41,22 @@ export function generationsOf(
     released: acceptances.some(({ kind, lineage }) => kind === 'release' && lineage === first.manifest.lineage),
     ...(isOrderKnown(first, own, backups) ? {} : { orderUnknown: true }),
   }));
+}
+
+/** Returns the first lineage, and those that an operator, a restore or a recovery has named. Others are at most accepted with a later one. */
+export function confirmedLineages(
+  backups: readonly Pick<Backup, 'timeMs' | 'manifest'>[],
+  acceptances: readonly Acceptance[],
+): ReadonlySet<string> {
+  const started = firstBackupsOf(backups).filter((backup) => !isImported(backup));
+  // No clock decides here, because the ID of a successor is never reused.
+  const successors = successionsOf({ acceptances }).flatMap(
+    ({ successor }) => started.find(({ manifest }) => manifest.clusterId === successor) ?? [],
+  );
+  return new Set([
+    ...[...started.slice(0, 1), ...successors].map(({ manifest }) => manifest.lineage),
+    ...acceptances.flatMap((each) => acceptedLineage(each, started) ?? []),
+  ]);
 }
 
 function isOrderKnown(

@@ -41,7 +41,10 @@ export function age(ms: number): string {
 }
 
 function stateOf(backup: Backup): string {
-  return [backup.state, backup.suspect === undefined ? '' : 'suspect', isImported(backup) ? 'imported' : ''].filter(Boolean).join(', ');
+  const { state, suspect, emptiedAfter } = backup;
+  return [state, suspect !== undefined && 'suspect', isImported(backup) && 'imported', emptiedAfter !== undefined && 'emptied']
+    .filter(Boolean)
+    .join(', ');
 }
 
 /** Where no backup was ever meant to be encrypted or signed, nothing is marked. */
@@ -103,6 +106,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
     ...pick(backup, 'state', 'held', 'suspect', 'unasked', 'proof'),
     ...(backup.pruned && { pruned: backup.pruned }),
     ...(backup.supersededBy === undefined ? {} : { supersededBy: backup.supersededBy }),
+    ...(backup.emptiedAfter === undefined ? {} : { emptiedAfter: backup.emptiedAfter }),
     ...(backup.behind === undefined ? {} : { behind: backup.behind }),
     ...(backup.difference === undefined ? {} : { remark: backup.difference.remark }),
     unproved: (proof === undefined && manifest.unproved) || null,

@@ -347,7 +347,7 @@ export class BackupSchedule {
       else
         logger.error(
           { id, lineage, reason },
-          'the backup starts a new generation: this is a different cluster, or its history was rolled back; no old backups are pruned until you run `etcd-warden accept-cluster`',
+          'the backup starts a new generation: the cluster has lost its data, was rolled back, or is a different one; `etcd-warden doctor` shows how to go back. No old backups are pruned until you do that, or run `etcd-warden accept-cluster`',
         );
     }
     const missing = result.stores

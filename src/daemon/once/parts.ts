@@ -23,10 +23,12 @@ type Verdict =
 export type Part = { readonly part: PartName } & Verdict;
 export type FailedPart = Extract<Part, { readonly code: ErrorCode }>;
 
+type StoredHistory = Pick<StoredBackups, 'unaccepted'> & Partial<Pick<StoredBackups, 'inventory'>>;
+
 const OFF: Verdict = { outcome: 'off', messages: [] };
 const NOTHING: Verdict = { outcome: 'nothing', messages: [] };
 
-export function partsOf(cluster: ClusterConfig, jobs: JobResults, stored: Pick<StoredBackups, 'unaccepted'>): Part[] {
+export function partsOf(cluster: ClusterConfig, jobs: JobResults, stored: StoredHistory): Part[] {
   const hasBackups = cluster.backup.enabled;
   const hasVerification = hasBackups && cluster.verify.schedule.cron !== undefined;
   const verification = evaluateVerification(jobs);
@@ -51,7 +53,7 @@ export function exitCodeOf(parts: readonly Part[]): number {
   return first === undefined ? 0 : ERRORS[first.code].exit;
 }
 
-function evaluateBackup(jobs: JobResults, { unaccepted }: Pick<StoredBackups, 'unaccepted'>): Verdict {
+function evaluateBackup(jobs: JobResults, { unaccepted, inventory }: StoredHistory): Verdict {
   const backup = jobs.last('backup');
   if (backup === undefined) return failed('interrupted', ['the backup did not start']);
   if (backup instanceof Error) return failed(errorDetails(backup).code, [explain(backup)]);
@@ -64,8 +66,16 @@ function evaluateBackup(jobs: JobResults, { unaccepted }: Pick<StoredBackups, 'u
   const shortcomings = backupShortcomingsOf({ ...backup, stores });
 
   if (suspect !== undefined) return failed('verification-failed', shortcomings);
+  const mismatch = inventory?.mismatch;
+  if (mismatch !== undefined)
+    return failed('refused', [
+      `${mismatch.message}. ${mismatch.remedy}`,
+      `backup ${id} was stored apart from the earlier ones`,
+      ...shortcomings,
+    ]);
+  // The stores could not be listed after the backup.
   if (unaccepted !== undefined) {
-    const reason = `backup ${id} was stored, but the endpoints belong to a different cluster than the earlier backups, or its history was rolled back; if that is intended, run \`etcd-warden accept-cluster\``;
+    const reason = `backup ${id} was stored, but the endpoints belong to a different cluster than the earlier backups, or its history was rolled back; \`etcd-warden doctor\` shows how to go back. If the change is intended, run \`etcd-warden accept-cluster\``;
     return failed('refused', [reason, ...shortcomings]);
   }
   if (shortcomings.length > 0) return failed('partial', shortcomings);

@@ -46,7 +46,10 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       measured: `the timestamps of these backups contradict the content of other backups: ${named}${others}`,
     });
   }
-  if (unaccepted !== undefined)
+  const mismatch = inventory?.mismatch;
+  if (mismatch !== undefined && mismatch.kind !== 'unaccepted')
+    findings.push({ code: 'generation-unaccepted', measured: mismatch.message, remedy: `${mismatch.remedy}.` });
+  else if (unaccepted !== undefined)
     findings.push({
       code: 'generation-unaccepted',
       measured:

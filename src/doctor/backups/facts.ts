@@ -32,7 +32,7 @@ export interface BackupFacts {
 
 export interface StoresInventory extends Pick<
   BackupInventory,
-  'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window'
+  'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window' | 'mismatch'
 > {
   readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'error'>[];
   readonly verification: Pick<BackupInventory['verification'], 'failed'>;

@@ -3,7 +3,6 @@
  * backup is older than the live list, so a list from before the backup shows whether a member has left since.
  */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { findBackup } from '../../catalog/find.ts';
 import { type Backup, isImported } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -81,9 +80,8 @@ async function findNewestBackup({ stored, view }: CheckContext): Promise<Backup 
   if (read === undefined) return 'no store with backups is configured';
   const { catalog } = read;
   const own = catalog.backups.filter((backup) => !isImported(backup) && backup.manifest.clusterId === hex(view.clusterId));
-  return own.some(({ state }) => state !== 'damaged')
-    ? findBackup({ ...catalog, backups: own }, 'latest')
-    : 'there is no backup of this cluster';
+  const intact = own.filter(({ state, behind }) => state !== 'damaged' && behind === undefined);
+  return intact.findLast(({ copies }) => copies.some(({ verified }) => verified)) ?? intact.at(-1) ?? 'there is no backup of this cluster';
 }
 
 /** Reads only a few database pages. */

@@ -9,6 +9,7 @@ import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
+import { requireLatestWithData } from '../../catalog/history/emptied.ts';
 
 export interface SearchOptions {
   /** No option named the endpoints, so they may lead to an unrelated cluster. */
@@ -33,6 +34,7 @@ export async function chooseData(
   context: JobContext,
 ): Promise<DataChoice> {
   if ('member' in options.source) return { kind: 'requested', ranked: undefined, options: withMember(options, options.source.member) };
+  if (asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog);
   // The restore Jobs of a StatefulSet read backups, not disks.
   const isForPods = options.purpose.kind === 'pod-plan';
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;

@@ -23,6 +23,7 @@ import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
 import { recoveryPointOf } from './recovery-point.ts';
 import { formatUtcAndLocal, inLocalTime, refuseFuture } from './time-zone.ts';
+import { newestPointAfter } from '../../changes/newest-point.ts';
 
 /** An older backup, with the change log replayed up to this revision. */
 export interface Substitute {
@@ -41,6 +42,8 @@ export interface ChosenRecoveryPoint extends ChosenBackup {
   readonly substitute?: Substitute | undefined;
   /** Set if `--latest` chose a backup, and the change log has newer data. */
   readonly leftOut?: LeftOut | undefined;
+  /** Set if the user named only a backup: the revision up to which the change log continues it. */
+  readonly laterPoint?: string | undefined;
   /** Set if the stored data ends before the requested time. It is among the notes too. */
   readonly shortfall?: string | undefined;
 }
@@ -168,8 +171,10 @@ async function choose(
   }
   if (reference !== undefined) {
     const backup = findBackup(catalog, reference);
+    const end = newestPointAfter(backup, segments).revision;
+    const laterPoint = revision === undefined && end !== backup.manifest.revision ? end : undefined;
     if (revision === undefined || revision <= BigInt(backup.manifest.revision))
-      return { ...asBackup(), substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
+      return { ...asBackup(), laterPoint, substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
     const history = historyOf(backup.manifest.lineage, [backup]);
     const restorePath = findRestorePath(revision, history.bases, history.segments);
     if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.manifest.lineage), options);
@@ -225,7 +230,7 @@ async function chooseByTime(
   const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
   const own = known.catalog.backups.filter(
-    (backup) => !isImported(backup) && backup.doubt === undefined && backup.supersededBy === undefined,
+    (backup) => !isImported(backup) && backup.doubt === undefined && backup.supersededBy === undefined && backup.emptiedAfter === undefined,
   );
   const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
   if (lineage === undefined) return undefined;

@@ -15,6 +15,7 @@ import { openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
+import { passedOverNotes } from './passed-over.ts';
 
 export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
   readonly source: RestoreSource;
@@ -94,6 +95,7 @@ async function openBackup(
     command: (...args) => command('etcd-warden', 'restore', ...args),
     ask: inputs.ask,
   });
+  notes.push(...passedOverNotes(catalog, chosen));
 
   const firstPages = await summarizeBackup(chosen, { store }, inputs, context);
   notes.push(...firstPages.notes);

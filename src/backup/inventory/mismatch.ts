@@ -1,0 +1,36 @@
+/** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. Pure. */
+import { dataLossOf, describeDataLoss } from '../../catalog/history/emptied.ts';
+import type { Catalog, Generation } from '../../catalog/types.ts';
+import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
+import { command } from '../../util/quote.ts';
+
+export interface Mismatch {
+  readonly kind: 'emptied' | 'unaccepted';
+  readonly message: string;
+  readonly remedy: string;
+}
+
+/** @param generation that of the running cluster */
+export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
+  const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === generation.lineage);
+  const loss = dataLossOf(catalog, newest);
+  if (loss !== undefined)
+    return {
+      kind: 'emptied',
+      message: `THE DATA OF THE CLUSTER IS GONE: ${describeDataLoss(loss)}`,
+      remedy: `To get it back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose, run \`etcd-warden accept-cluster\``,
+    };
+  if (generation.accepted) return undefined;
+
+  const accepted = newestAcceptedBackup(catalog);
+  const wayBack = accepted === undefined ? '' : `To go back to the earlier data, ${howToRecover(accepted.id)}. `;
+  return {
+    kind: 'unaccepted',
+    message: 'the endpoints belong to a different cluster than the earlier backups, or its history was rolled back',
+    remedy: `${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
+  };
+}
+
+export function howToRecover(backupId: string): string {
+  return `run \`${command('etcd-warden', 'recover', backupId)}\` on an etcd host, or with --statefulset for pods`;
+}

@@ -1,0 +1,75 @@
+/**
+ * An etcd that has lost its volumes starts empty, and the next scheduled backup stores that. Such a backup is intact,
+ * but restoring it brings nothing back. Pure.
+ */
+import { WardenError } from '../../errors.ts';
+import type { Manifest } from '../../format/types.ts';
+import { command } from '../../util/quote.ts';
+import { type Backup, type Catalog, isImported } from '../types.ts';
+
+/** Clients refill an empty cluster in part: a Kubernetes API server creates hundreds of objects when it starts. */
+const MAX_REFILLED_SHARE = 0.9;
+
+/**
+ * Sets `emptiedAfter`.
+ * @param backups oldest first
+ * @param confirmed the lineages that are known to be the right cluster, however few keys they have
+ */
+export function withEmptiedMarked(backups: readonly Backup[], confirmed: ReadonlySet<string>): Backup[] {
+  const withData: Backup[] = [];
+  return backups.map((backup) => {
+    const { lineage } = backup.manifest;
+    if (isImported(backup)) return backup;
+    const before = confirmed.has(lineage) ? undefined : withData.findLast(({ manifest }) => manifest.lineage !== lineage);
+    if (before !== undefined && hasLostData(backup.manifest, before.manifest)) return { ...backup, emptiedAfter: before.id };
+    if (isRestorable(backup)) withData.push(backup);
+    return { ...backup, emptiedAfter: undefined };
+  });
+}
+
+function hasLostData(later: Manifest, earlier: Manifest): boolean {
+  if (earlier.empty === true) return false;
+  if (later.empty === true) return true;
+  if (later.keyCount === undefined || earlier.keyCount === undefined) return false;
+  const share = later.keyCount / earlier.keyCount;
+  const hasRestartedRevisions = BigInt(later.revision) * 2n < BigInt(earlier.revision);
+  return share < (hasRestartedRevisions ? MAX_REFILLED_SHARE : 0.5);
+}
+
+function isRestorable({ supersededBy, behind, copies }: Backup): boolean {
+  return supersededBy === undefined && behind === undefined && copies.some(({ verified }) => verified);
+}
+
+export interface DataLoss {
+  readonly emptied: Backup;
+  readonly lastWithData: Backup;
+}
+
+/** @returns undefined unless this backup is of an emptied cluster */
+export function dataLossOf({ backups }: Pick<Catalog, 'backups'>, emptied: Backup | undefined): DataLoss | undefined {
+  const lastWithData = backups.find(({ id }) => id === emptied?.emptiedAfter);
+  return emptied && lastWithData && { emptied, lastWithData };
+}
+
+export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
+  return `backup ${describeKeys(emptied)}, but the earlier backup ${describeKeys(lastWithData)}`;
+}
+
+function describeKeys({ id, manifest: { time, keyCount, empty } }: Backup): string {
+  const keys = keyCount === 1 ? '1 key' : `${keyCount ?? 'an unknown number of'} keys`;
+  return `${id} of ${time} has ${keys}${empty === true ? ' (none from a client)' : ''}`;
+}
+
+/**
+ * `latest` does not fall back to the earlier backup, because the cluster may have been emptied on purpose.
+ * @throws WardenError `refused` if the newest backup is of an emptied cluster
+ */
+export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluster'>): void {
+  const newest = catalog.backups.findLast((backup) => !isImported(backup) && isRestorable(backup));
+  const loss = dataLossOf(catalog, newest);
+  if (loss === undefined) return;
+  const accept = command('etcd-warden', 'accept-cluster', '--cluster', catalog.cluster);
+  throw new WardenError('refused', `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`, {
+    hint: `to get the data back, rerun the command with ${loss.lastWithData.id} instead of --latest or latest. If you emptied the cluster on purpose, run \`${accept}\``,
+  });
+}
