@@ -145,7 +145,9 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
       });
     const parent = directoryOf(settings, context);
     if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
-    const { etcd, minor, why } = await chooseServer(backup.manifest.etcdVersion, settings.drill.etcd, signal);
+    // During an upgrade, the storage version is still that of the previous release.
+    const version = backup.manifest.storageVersion ?? backup.manifest.etcdVersion;
+    const { etcd, minor, why } = await chooseServer(version, settings.drill.etcd, signal);
     level = etcd === undefined ? 'offline' : 'started';
     const { source, open } =
       pointInTime === undefined

@@ -52,6 +52,17 @@ describe('the release that a data directory is built for', () => {
     );
   });
 
+  test('a backup from the middle of an upgrade fits both releases, until the cluster version rises', () => {
+    const head = { etcdSchema: '3.6+', storageVersion: '3.6.0', clusterVersion: '3.6.0' } as const;
+    const backup = '3.7.3';
+    expect(minor({ backup, head }).minor).toBe('3.7');
+    expect(minor({ backup, head, requested: '3.6' }).minor).toBe('3.6');
+    expect(minor({ backup, head, installed: '3.6.16' })).toMatchObject({ minor: '3.6', notes: [] });
+    expect(() => minor({ backup, head, requested: '3.5' })).toThrow('etcd 3.5 is older');
+    for (const clusterVersion of ['3.7.0', undefined])
+      expect(() => minor({ backup, head: { ...head, clusterVersion }, requested: '3.6' })).toThrow('etcd 3.6 is older');
+  });
+
   test('data from an unsupported release is refused, and an invalid --etcd-version is a usage error', () => {
     expect(() => minor({ backup: '3.9.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     expect(() => minor({ backup: '3.2.0' })).toThrow(expect.objectContaining({ code: 'refused' }));

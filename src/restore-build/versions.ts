@@ -27,17 +27,20 @@ const OLDEST_SUPPORTED = ETCD_MINORS[0];
  */
 export function chooseMinor({ requested, backup, head, installed }: VersionFacts): ChosenMinor {
   const from = minorOf(backup ?? (head === undefined ? '' : releaseOf(head)));
+  const previous = previousReleaseOf(from, head);
   const installedMinor = installed === undefined ? undefined : minorOf(installed);
   const unknown = 'the etcd release that wrote the data is unknown';
   if (requested !== undefined) {
     const wanted = minorOf(requested);
     if (wanted === undefined || !isKnown(wanted))
       throw usageError(`--etcd-version ${JSON.stringify(requested)} is not supported`, `give one of ${ETCD_MINORS.join(', ')}`);
-    if (from !== undefined) requireCompatible(from, wanted);
+    if (from !== undefined) requireCompatible(previous ?? from, wanted);
     return { minor: wanted, reason: 'as requested', notes: from === undefined ? [unknown] : [] };
   }
   if (from === undefined) throw usageError(unknown, 'specify the release to restore for, such as --etcd-version 3.6');
   const written = `the data was written by etcd ${backup ?? from}`;
+  if (previous !== undefined && previous === installedMinor)
+    return { minor: previous, reason: `etcd ${installed} is installed on this host, and the data still has its format`, notes: [] };
   if (backup === undefined && installedMinor !== undefined && isKnown(installedMinor) && startsOn(installedMinor, from)) {
     const notes = installedMinor === from ? [] : [`${written}: etcd ${installedMinor} will migrate it when it starts`];
     return { minor: installedMinor, reason: `etcd ${installed} is installed on this host, and ${written}`, notes };
@@ -58,6 +61,18 @@ export function chooseMinor({ requested, backup, head, installed }: VersionFacts
       ? []
       : [`etcd ${installed} is installed on this host, but the data directories are for etcd ${minor}${advice}`];
   return { minor, reason: written, notes };
+}
+
+/**
+ * During an upgrade or a downgrade, a newer member keeps its data in the format of the cluster's oldest release.
+ * @returns that release, if it is older than the sender's
+ */
+function previousReleaseOf(sender: string | undefined, head: VersionFacts['head']): EtcdMinor | undefined {
+  // A new cluster has not recorded its version yet, so its data only looks old.
+  if (sender === undefined || head?.clusterVersion === undefined) return undefined;
+  const stored = minorOf(releaseOf(head));
+  if (stored === undefined || !isKnown(stored)) return undefined;
+  return numberOf(sender) - numberOf(stored) === 1 ? stored : undefined;
 }
 
 function requireCompatible(from: string, to: string): void {

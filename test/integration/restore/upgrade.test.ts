@@ -7,9 +7,11 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { checkRestored } from '../../../src/restore/check/check.ts';
 import type { Builder } from '../../../src/restore-build/types.ts';
+import { type EtcdMinor, variants } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { hashAt, rebuild } from '../../support/restore/rebuild.ts';
 import { newSites, startRestored, type RestoredCluster } from '../../support/restore/restored-cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();
@@ -65,4 +67,30 @@ describe.each<[string, Builder, number]>([
     });
     await cluster.etcdctl(['put', 'after', 'x']);
   });
+});
+
+const UPGRADES = variants<[EtcdMinor, EtcdMinor]>([['3.6', '3.7']], [['3.5', '3.6']]);
+
+test.each(UPGRADES)('etcd %s starts on the backup of its first member that runs %s', async (old, next) => {
+  const at = (name: string): string => join(directory, `half-${old}-${name}`);
+  {
+    await using source = await startCluster({ minor: old });
+    await source.etcdctl(['snapshot', 'save', at('seed.db')]);
+  }
+  {
+    const sites = await newSites(2, at('members'));
+    const { record } = await rebuild({ file: at('seed.db'), minor: old, sites, builder: 'native' });
+    await using cluster = await startRestored({ minor: old, sites, token: record.token });
+    await cluster.upgrade(next, 1);
+    await cluster.etcdctl(['put', 'kept', 'newest']);
+    const { client } = sites[0]!;
+    expect(await runInProcess(['backup', '--endpoints', client, '--member', client, '--to', at('store')])).toMatchObject({ code: 0 });
+  }
+  const sites = await newSites(1, at('restored'));
+  const { name, peer, client, dataDir } = sites[0]!;
+  const target = ['--initial-cluster', `${name}=${peer}`, '--data-dir', dataDir, '--endpoints', client];
+  const result = await runInProcess(['restore', '--latest', '--from', at('store'), '--etcd-version', old, '--json', ...target]);
+  expect(result.json()).toMatchObject({ etcd: old });
+  await using restored = await startRestored({ minor: old, sites, token: result.json<{ token: string }>().token });
+  expect(await restored.etcdctl(['get', 'kept', '--print-value-only'])).toBe('newest\n');
 });

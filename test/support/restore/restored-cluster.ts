@@ -42,8 +42,8 @@ export interface RestoredCluster extends AsyncDisposable {
   etcdctl(args: readonly string[], options?: { readonly endpoints?: readonly string[] }): Promise<string>;
   /** Adds a voter with an empty data directory. */
   grow(site: Site): Promise<Member>;
-  /** Performs a rolling restart with the etcd of that minor version. */
-  upgrade(minor: EtcdMinor): Promise<void>;
+  /** Performs a rolling restart with the etcd of that minor version, of all members or of the first `count`. */
+  upgrade(minor: EtcdMinor, count?: number): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -124,8 +124,8 @@ export async function startRestored(options: RestoredOptions): Promise<RestoredC
     );
   }
 
-  async function upgrade(to: EtcdMinor): Promise<void> {
-    for (const [index, member] of members.entries()) {
+  async function upgrade(to: EtcdMinor, count = members.length): Promise<void> {
+    for (const [index, member] of members.slice(0, count).entries()) {
       await member.stop();
       member.rpc.close();
       const site: Site = { name: member.name, client: member.direct, peer: member.peer, metrics: member.metrics, dataDir: member.dataDir };
