@@ -92,6 +92,9 @@ export async function createHeader(
   return { header, key: deriveKeys(fileKey!, nonce, header.length) };
 }
 
+export const MISSING_IDENTITY_HINT =
+  'set encryption.identityFile of the cluster to a file with the AGE-SECRET-KEY-1 line of a recipient. With --from or --endpoints, which ignore the default configuration file, add --identity-file instead. init keeps its identity in /etc/credstore/etcd-warden.age-identity, which only root can read';
+
 /**
  * Decrypts a header with the first matching identity.
  * @param start the first {@link MAX_HEADER_LENGTH} bytes of the file, or the entire file if it is shorter
@@ -101,7 +104,7 @@ export async function createHeader(
 export async function openHeader(start: Buffer, identities: readonly string[]): Promise<AgeKey> {
   if (identities.length === 0) {
     throw new WardenError('key-missing', 'the object is encrypted with age, and no identity is configured', {
-      hint: 'set encryption.identityFile of the cluster (or --identity-file, if there is no configuration file) to a file with the AGE-SECRET-KEY-1 line of a recipient',
+      hint: MISSING_IDENTITY_HINT,
     });
   }
   const end = headerEnd(start);

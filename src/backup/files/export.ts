@@ -1,4 +1,5 @@
 /** Reads the files that were stored with a backup. */
+import { MISSING_IDENTITY_HINT } from '../../archive/age/age.ts';
 import { decodeBytes } from '../../archive/decode.ts';
 import { readTar } from '../../archive/tar.ts';
 import type { Backup } from '../../catalog/types.ts';
@@ -37,7 +38,7 @@ export async function openFiles(
     });
   if (identities === undefined)
     throw new WardenError('key-missing', `the files of ${id} are encrypted, and no identity is configured`, {
-      hint: 'set encryption.identityFile for the cluster, or use --identity-file if there is no configuration file. The identity file contains the AGE-SECRET-KEY-1 line of one recipient',
+      hint: MISSING_IDENTITY_HINT,
     });
   let lastError: Error | undefined;
   const readFrom = async (candidates: readonly Store[]): Promise<FilesArchive | undefined> => {

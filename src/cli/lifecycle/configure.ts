@@ -1,6 +1,7 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
+import { withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
@@ -25,7 +26,9 @@ export async function loadCommandConfig(request: CommandRequest): Promise<Comman
   const input = loadInputOf(request);
   const configured = loadConfig(input);
   const local = await detectEtcd(request, configured);
-  const loaded = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
+  const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
+  const takesBackups = request.isDaemon || request.definition.name === 'backup';
+  const loaded = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
   return {
     loaded,
     local,

@@ -46,7 +46,7 @@ export async function runCommand(request: CommandRequest): Promise<number> {
 /** Reads only the flag and the environment: the log format of a file that failed to load is unknown. */
 function expectsJsonLog({ isDaemon, json, options, env }: CommandRequest): boolean {
   const format = options['logFormat'] ?? env['ETCD_WARDEN_LOG_FORMAT'];
-  return isDaemon && !json && format === 'json';
+  return isDaemon && !json && typeof format === 'string' && format.toLowerCase() === 'json';
 }
 
 /** @returns the exit code */

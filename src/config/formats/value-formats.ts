@@ -84,7 +84,8 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
   choice: {
     expected: 'one of the allowed values',
     check(value, { choices = [] }) {
-      if (typeof value === 'string' && choices.includes(value)) return value;
+      const choice = choices.find((each) => typeof value === 'string' && each.toLowerCase() === value.toLowerCase());
+      if (choice !== undefined) return choice;
       throw new BadValue(oneOf(choices), typeof value === 'string' ? didYouMean(closest(value, choices)) : undefined);
     },
   },

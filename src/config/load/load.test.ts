@@ -283,6 +283,33 @@ stores:
     });
   });
 
+  test.each(['\u00a0', '\u200b'])('a look-alike anywhere in the file is harmless, or named: %j', (character) => {
+    const text = `${SIMPLE}  third:\n    type: local\n    path: /srv # the second disk\n`;
+    const meant = JSON.stringify(loadText(text).config);
+    const isHandled = (pasted: string): boolean => {
+      try {
+        const { config, warnings } = loadText(pasted);
+        return JSON.stringify(config) === meant || warnings.join().includes('(U+');
+      } catch (error) {
+        return (error as Error).message.includes('(U+');
+      }
+    };
+    const variants = [...text.matchAll(/[ :\n]/g)].flatMap(({ index }) => [
+      text.slice(0, index) + character + text.slice(index),
+      text.slice(0, index) + character + text.slice(index).replace(/^ /, ''),
+    ]);
+    expect(variants.filter((pasted) => !isHandled(pasted))).toEqual([]);
+  });
+
+  test('a look-alike in a flag is named', () => {
+    expect(failure(() => load({ flags: { cluster: 'main\u00a0' } })).message).toContain('U+00A0');
+  });
+
+  test('the case of a store type or another choice is no error', () => {
+    const { config } = loadText(`${SIMPLE.replace('type: s3', 'type: S3')}log: {level: DEBUG}`);
+    expect(config).toMatchObject({ stores: { offsite: { type: 's3' } }, log: { level: 'debug' } });
+  });
+
   test('a comment may have such characters', () => {
     expect(problemsOf('cluster: {} # 集群：\u00a0main\n')[0]).toMatchObject({ suggestion: 'did you mean clusters?' });
   });

@@ -14,6 +14,7 @@ import { envNameOfFlag, type Option, type Origin, type Use } from '../options/op
 import { OPTIONS } from '../options/table.ts';
 import { belowPrefix, splitClusterName } from '../store-prefix.ts';
 import { WATCHED, watchedGiven } from '../options/watched.ts';
+import { lookAlikeWarningsOf, withLookAlikes } from './look-alikes.ts';
 import { ConfigError, type ConfigProblem } from './problems.ts';
 import { resolveSection, type Entry, type Given, type GivenValue } from './schema.ts';
 import { findCredentialPath, isPlain } from './secret.ts';
@@ -66,6 +67,9 @@ export interface LoadedConfig {
     readonly to: readonly string[];
   };
 }
+
+/** The name of the cluster without a file and without `--cluster`. */
+export const UNNAMED_CLUSTER = 'default';
 
 /** Flags that override the file in the maintenance commands: the right values for an emergency differ from those of the daemon. */
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
@@ -130,7 +134,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 
   crossCheck(loading, file, config, cluster);
-  if (loading.problems.length > 0) throw configErrorOf(withoutDuplicates(loading.problems), file);
+  if (loading.problems.length > 0) throw configErrorOf(loading.problems, file);
 
   return {
     ...scopeToPrefix(config, cluster?.prefix),
@@ -194,7 +198,7 @@ function crossCheck(loading: LoadContext, file: ConfigFile | undefined, config: 
 
 function configErrorOf(problems: readonly ConfigProblem[], file: ConfigFile | undefined): ConfigError {
   const customPath = file?.path === DEFAULT_FILE ? undefined : file?.path;
-  return new ConfigError(problems, customPath);
+  return new ConfigError(withoutDuplicates(withLookAlikes(problems, file)), customPath);
 }
 
 /** Two checks can report the same mistake. */
@@ -210,7 +214,7 @@ function scopeToPrefix(config: Config, prefix: string | undefined): Pick<LoadedC
 
 function warningsOf({ warnings, entries }: LoadContext): string[] {
   const ambiguities = entries.flatMap(({ ambiguity }) => ambiguity ?? []);
-  return unique([...warnings, ...ambiguities]);
+  return unique([...warnings, ...ambiguities, ...lookAlikeWarningsOf(entries)]);
 }
 
 function hasConnectionOptions({ env, flags, entries }: LoadContext): boolean {
@@ -306,7 +310,7 @@ function loadClusters(
 ): Record<string, ClusterConfig> {
   const clusters: Record<string, ClusterConfig> = {};
   const fileless = content === undefined;
-  const sections = content?.clusters ?? new Map([[selectedName ?? 'default', filelessCluster(loading)]]);
+  const sections = content?.clusters ?? new Map([[selectedName ?? UNNAMED_CLUSTER, filelessCluster(loading)]]);
   const defaultStores = defaultStoresOf(selection, content);
   for (const [name, section] of sections) {
     const given = new Map(section.given);

@@ -32,21 +32,6 @@ export interface FileContent {
   readonly stores: ReadonlyMap<string, FileSection>;
 }
 
-/**
- * Web pages and word processors put such spaces and invisible characters into pasted lines. Chinese input methods
- * produce the full-width space and colon.
- */
-const LOOK_ALIKES = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;
-
-/** @returns what was expected, if the line has a look-alike or invisible character */
-function checkLookAlikes(line: string): string | undefined {
-  const [found] = LOOK_ALIKES.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
-  if (found === undefined) return undefined;
-  const codePoint = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
-  if (/[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found)) return `no invisible character (${codePoint})`;
-  return `no character that only looks like ${found === '\uff1a' ? 'a colon' : 'a space'} (${codePoint})`;
-}
-
 export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
   const { LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
@@ -71,18 +56,6 @@ class FileReader {
   }
 
   read(text: string): FileContent {
-    const before = this.#problems.length;
-    const content = this.#read(text);
-    // A line with a look-alike character does not mean what its author sees.
-    const lines = text.split('\n');
-    for (const [index, problem] of this.#problems.entries()) {
-      const expected = index < before || problem.origin.kind !== 'file' ? undefined : checkLookAlikes(lines[problem.origin.line - 1] ?? '');
-      if (expected !== undefined) this.#problems[index] = { ...problem, value: undefined, expected, suggestion: 'retype this line' };
-    }
-    return content;
-  }
-
-  #read(text: string): FileContent {
     const { errors, warnings, contents } = this.#document;
     for (const { code, pos } of [...errors, ...warnings]) {
       const key = code === 'DUPLICATE_KEY' ? /^[\w-]{1,40}/.exec(text.slice(pos[0]))?.[0] : undefined;
@@ -173,7 +146,7 @@ class FileReader {
 
   #storeScope(map: YAMLMap): Scope | undefined {
     const type = this.#resolveAlias(map.get('type', true) as Node | null);
-    return yaml().isScalar(type) ? STORE_TYPES.find((name) => name === type.value) : undefined;
+    return yaml().isScalar(type) ? STORE_TYPES.find((name) => name === String(type.value).toLowerCase()) : undefined;
   }
 
   #reportType(store: YAMLMap, path: string, location: Origin): void {

@@ -17,7 +17,7 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
 
 ## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`. Without a file, flags and environment variables describe one cluster and one store:
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, except that \`--from\` with a store of that file uses its age identity. Without a file, flags and environment variables describe one cluster and one store:
 
     etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
     etcd-warden list --from s3://etcd-backups/production
@@ -50,6 +50,7 @@ Flags can come before or after the command, and \`--flag=true\` and \`--flag=fal
 
 | value | examples and rules |
 |---|---|
+| one of several words | in any case: \`S3\` is \`s3\` |
 | duration | \`500ms\`, \`30s\`, \`5m\`, \`6h\`, \`1d12h\`, \`2w\`. Units are case-sensitive |
 | period | a duration that may start with years (366 days) and months (31 days): \`6mo\`, \`1y6mo\`, or as in restic \`2y5m7d3h\`. \`6m\` alone means minutes, unlike in restic, and causes a warning: write \`6mo\` or \`6min\` |
 | size | \`8GiB\` (powers of 1024), \`500MB\` (powers of 1000), or a number of bytes |

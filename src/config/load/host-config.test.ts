@@ -1,0 +1,46 @@
+import { generateIdentity } from 'age-encryption';
+import { expect, test } from 'vitest';
+import { DEFAULT_FILE } from './default-file.ts';
+import type { Flags } from './given-values.ts';
+import { withHostIdentity, withSecondNameWarning } from './host-config.ts';
+import { loadConfig, type LoadInput } from './load.ts';
+
+const [IDENTITY, OTHER] = [await generateIdentity(), await generateIdentity()];
+const CONFIG = `
+clusters: {main: {endpoints: [a:1], encryption: {identity: 'credential:age-identity'}}}
+stores: {disk: {type: local, path: /srv/backups}, bucket: {type: s3, bucket: backups, prefix: etcd}}`;
+const HOST = { [DEFAULT_FILE]: CONFIG, '/etc/credstore/etcd-warden.age-identity': IDENTITY, '/other': OTHER };
+
+function inputOf(flags: Flags, host: Readonly<Record<string, string>> = HOST): LoadInput {
+  return {
+    flags,
+    env: {},
+    cwd: '/srv',
+    files: { read: (path) => host[path]!, stat: (path) => (path in host ? { kind: 'file', mode: 0o600 } : undefined) },
+  };
+}
+
+function identityOf(input: LoadInput): string | undefined {
+  const { clusters } = withHostIdentity(loadConfig(input), input).config;
+  return Object.values(clusters)[0]!.encryption.identity?.read();
+}
+
+test.each(['/srv/backups', './backups/', 's3://backups/etcd/'])('--from %s gets the identity of the service that stores there', (from) => {
+  expect(identityOf(inputOf({ from }))).toBe(IDENTITY);
+});
+
+test('--identity-file wins, and other stores and clusters get no identity', () => {
+  expect(identityOf(inputOf({ from: '/srv/backups', identityFile: '/other' }))).toBe(OTHER);
+  expect(identityOf(inputOf({ from: '/mnt' }))).toBeUndefined();
+  expect(identityOf(inputOf({ from: '/srv/backups', cluster: 'staging' }))).toBeUndefined();
+});
+
+test('--from works with an invalid file, and for a user who cannot read the identity', () => {
+  for (const text of ['nonsense', CONFIG]) expect(identityOf(inputOf({ from: '/srv/backups' }, { [DEFAULT_FILE]: text }))).toBeUndefined();
+});
+
+test("--to warns before it gives the service's store a second cluster that nobody has named", () => {
+  const warningsOf = (flags: Flags): string => withSecondNameWarning(loadConfig(inputOf(flags)), inputOf(flags)).warnings.join();
+  expect(warningsOf({ to: '/srv/backups' })).toContain('uses this store for the cluster main');
+  for (const flags of [{ to: '/mnt' }, { to: '/srv/backups', cluster: 'staging' }]) expect(warningsOf(flags)).not.toContain('--to ignores');
+});

@@ -1,0 +1,69 @@
+/** Connects `--from` and `--to`, which ignore the default file, with what that file says about the same store. */
+import { WardenError } from '../../errors.ts';
+import type { ClusterConfig, Config, Secret, StoreConfig } from '../types.ts';
+import { DEFAULT_FILE } from './default-file.ts';
+import { realFiles } from './file-access.ts';
+import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
+import { ConfigError } from './problems.ts';
+
+/**
+ * Lets `--from` decrypt what this host's service has stored. The identity is sent to no server. Passwords and store
+ * keys would be, and flags can name any address, so nothing else is taken from the file.
+ */
+export function withHostIdentity(loaded: LoadedConfig, input: LoadInput): LoadedConfig {
+  const [cluster] = Object.values(loaded.config.clusters);
+  if (cluster === undefined || input.flags?.['from'] === undefined) return loaded;
+  const { encryption } = cluster;
+  if (encryption.identity !== undefined || encryption.recipients.length > 0) return loaded;
+  const identity = findHostCluster(loaded, input)?.encryption.identity;
+  if (identity === undefined || !isReadable(identity)) return loaded;
+  const clusters = { [cluster.name]: { ...cluster, encryption: { ...encryption, identity } } };
+  return { ...loaded, config: { ...loaded.config, clusters } };
+}
+
+/** Warns before `--to` starts a second series of backups in the store of this host's service. */
+export function withSecondNameWarning(loaded: LoadedConfig, input: LoadInput): LoadedConfig {
+  const configured = findHostCluster(loaded, input)?.name;
+  const [name] = Object.keys(loaded.config.clusters);
+  if (configured === undefined || configured === name) return loaded;
+  const warning = `--to ignores ${DEFAULT_FILE}, which uses this store for the cluster ${configured}. These backups get the name ${name}, and none of its settings: to use the file, omit --to`;
+  return { ...loaded, warnings: [...loaded.warnings, warning] };
+}
+
+/** @returns the only cluster of the ignored default file that uses one of the selected stores */
+function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
+  if (config.file !== undefined || selected.from.length === 0) return undefined;
+  const host = loadDefaultFile(input);
+  if (host === undefined) return undefined;
+  const addresses = new Set(selected.from.map((name) => addressOf(config.stores[name]!)));
+  const clusters = Object.values(host.clusters)
+    .filter(({ name }) => selected.cluster === undefined || name === selected.cluster)
+    .filter(({ backup }) => backup.stores.some((name) => addresses.has(addressOf(host.stores[name]!))));
+  return clusters.length === 1 ? clusters[0] : undefined;
+}
+
+/** Flags must keep working while the file is invalid. */
+function loadDefaultFile({ files = realFiles, env = process.env }: LoadInput): Config | undefined {
+  if (files.stat(DEFAULT_FILE) === undefined) return undefined;
+  try {
+    return loadConfig({ env, files, uses: [] }).config;
+  } catch (error) {
+    if (error instanceof ConfigError) return undefined;
+    throw error;
+  }
+}
+
+function addressOf(store: StoreConfig): string {
+  if (store.type === 'local') return store.path;
+  return `${store.type}://${store.type === 's3' ? store.bucket : store.container}/${store.prefix ?? ''}`;
+}
+
+function isReadable(secret: Secret): boolean {
+  try {
+    secret.read();
+    return true;
+  } catch (error) {
+    if (error instanceof WardenError) return false;
+    throw error;
+  }
+}
