@@ -70,13 +70,14 @@ function etcdText({ etcd, view, config, draft }: InitPlan): Text {
   return `etcd: ${etcd.name ?? endpoints[0]}; cluster ${hex(view.clusterId)} with ${count(view.members.length, 'member')}`;
 }
 
-function changesText({ files, directories, createsUser, movesExampleTo }: InitPlan, tense: 'would' | 'will' | 'did'): Text {
+function changesText({ files, directories, createsUser, movesExampleTo, draft }: InitPlan, tense: 'would' | 'will' | 'did'): Text {
   const verb = (base: string): string => (tense === 'did' ? `${base}d` : `${tense} ${base}`);
   return [
     movesExampleTo !== undefined && `${verb('rename')} the unchanged example configuration to ${movesExampleTo}`,
     createsUser && `${verb('create')} the system user etcd-warden`,
     directories.map((path) => `${verb('prepare')} ${path} for the user etcd-warden`),
     files.map((file) => `${file.exists ? 'unchanged:' : verb('create')} ${file.path}${'target' in file ? ` -> ${file.target}` : ''}`),
+    draft.notes.length > 0 && `note: ${draft.notes.join(' ')}`,
   ];
 }
 

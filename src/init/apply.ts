@@ -7,10 +7,11 @@ import type { BackupResult } from '../backup/backup.ts';
 import { backUpTo } from '../backup/without-daemon.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import { withStores } from '../store/stores.ts';
-import { giveToService } from './directories.ts';
+import { giveToService, readServiceUser } from './directories.ts';
 import { IDENTITY } from './encryption.ts';
 import { createFile } from './files.ts';
 import type { InitContext, InitPlan } from './plan.ts';
+import { layOutStateDirectories } from './state-directories.ts';
 import { requireWorkingStores } from './stores.ts';
 
 export interface InitResult {
@@ -25,7 +26,8 @@ export async function applyInit(plan: InitPlan, acceptCluster: boolean, initCont
   const missing = plan.files.filter(({ exists }) => !exists);
   const identity = missing.find(({ path }) => path === credentialStorePath(IDENTITY));
   const warnings: string[] = [];
-  await giveToService(plan.directories, context.signal);
+  if (plan.createsUser || plan.directories.length > 0) await giveToService(plan.directories, context.signal);
+  if (plan.laysOutState) warnings.push(...(await layOutStateDirectories(await readServiceUser())));
   const { result } = await withStores(config, Object.keys(config.stores), context.logger, async (stores) => {
     warnings.push(...(await requireWorkingStores(stores, context)));
     // No backup may exist before its key is on the disk.

@@ -1,11 +1,13 @@
 /** Gives the service the directories that it writes to. */
 import { execFile } from 'node:child_process';
-import { chown, readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { WardenError } from '../errors.ts';
+import { changeOwner } from '../local-data/owner.ts';
 import { command } from '../util/quote.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
+import { findForeignEntry } from './own-store.ts';
 import type { UsedPath } from './units.ts';
 
 const USER = 'etcd-warden';
@@ -36,34 +38,40 @@ export async function readServiceUser(): Promise<{ readonly uid: number; readonl
   return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
 }
 
-/** @throws WardenError `refused` if the directory has the files of another user, which init does not take over */
+/** @throws WardenError `refused` if the directory has files that init does not take over: all but the backups of root */
 export async function requireUsableDirectory(path: string): Promise<void> {
   const [found, user] = await Promise.all([stat(path).catch(() => undefined), readServiceUser()]);
   if (found === undefined || found.uid === user?.uid) return;
   if (!found.isDirectory()) throw new WardenError('refused', `${path} is not a directory`);
   if ((await readdir(path)).every((name) => name === 'lost+found')) return;
+  const foreign = found.uid === 0 ? await findForeignEntry(path) : undefined;
+  if (found.uid === 0 && foreign === undefined) return;
+  const example = foreign === undefined ? '' : ` (it has ${foreign})`;
   const fix = [...(user === undefined ? [command(...ADD_USER)] : []), command('chown', '-R', `${USER}:`, path)].join(' && ');
-  throw new WardenError('refused', `${path} is not empty and belongs to uid ${found.uid}, so the service could not write there`, {
+  throw new WardenError('refused', `${path} is not empty${example} and belongs to uid ${found.uid}, so the service could not write there`, {
     hint: `choose a new directory such as ${join(path, USER)}. If it holds only backups of etcd-warden, run \`${fix}\``,
   });
 }
 
 /** Creates the static user too, unless it exists. */
 export async function giveToService(paths: readonly string[], signal: AbortSignal): Promise<void> {
-  if (paths.length === 0) return;
   try {
     const options = { signal, timeout: TIMEOUT_MS, env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } };
     if ((await readServiceUser()) === undefined) await promisify(execFile)(ADD_USER[0]!, ADD_USER.slice(1), options);
     const { uid, gid } = (await readServiceUser())!;
     for (const path of paths) {
       await makeDirectory(path, 0o700);
-      if ((await stat(path)).uid !== uid) await chown(path, uid, gid);
+      if ((await stat(path)).uid !== uid) await changeOwner(await realpath(path), { uid, gid }, undefined);
     }
   } catch (error) {
     signal.throwIfAborted();
-    throw new WardenError('disk-failed', `cannot give ${paths.join(', ')} to the user ${USER}: ${(error as Error).message.trim()}`, {
-      hint: `create the user ${USER} and make it the owner (for NFS, on the server), then run init again`,
-      cause: error,
-    });
+    throw new WardenError(
+      'disk-failed',
+      `cannot give ${paths.join(', ') || 'the state directory'} to the user ${USER}: ${(error as Error).message.trim()}`,
+      {
+        hint: `create the user ${USER} and make it the owner (for NFS, on the server), then run init again`,
+        cause: error,
+      },
+    );
   }
 }

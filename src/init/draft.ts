@@ -20,16 +20,32 @@ const FILE_CREDENTIALS: Readonly<Record<string, string>> = { cacert: 'etcd-ca.cr
 
 export class Draft {
   readonly path: string;
-  readonly cluster: string;
+  #cluster: string;
   /** The content of secrets, by credential name. */
   readonly secrets = new Map<string, string>();
   /** The paths of certificates and keys, by credential name. They stay where they are, because others renew them. */
   readonly files = new Map<string, string>();
+  /** Comment lines for the top of the file. */
+  readonly notes: string[] = [];
   readonly #values = new Map<string, { readonly value: unknown; readonly comment?: string | undefined; readonly file?: string }>();
 
   constructor(path: string, cluster: string) {
     this.path = path;
-    this.cluster = cluster;
+    this.#cluster = cluster;
+  }
+
+  get cluster(): string {
+    return this.#cluster;
+  }
+
+  renameCluster(name: string): void {
+    const oldPrefix = this.option('');
+    const entries = [...this.#values].filter(([option]) => option.startsWith(oldPrefix));
+    this.#cluster = name;
+    for (const [option, entry] of entries) {
+      this.#values.delete(option);
+      this.#values.set(this.option(option.slice(oldPrefix.length)), entry);
+    }
   }
 
   /** Returns the full path of an option of the cluster. */
@@ -58,7 +74,7 @@ export class Draft {
   /** @param direct name files by their paths, which works before the credentials exist */
   render(direct = false): string {
     const document = new Document({});
-    document.commentBefore = HEADER;
+    document.commentBefore = [HEADER, ...this.notes].join('\n ');
     const sections = ['clusters', 'stores'];
     const rank = (option: string): number => [...sections, option.split('.')[0]].indexOf(option.split('.')[0]);
     for (const [option, { value, comment, file }] of [...this.#values].toSorted(([a], [b]) => rank(a) - rank(b))) {

@@ -12,7 +12,14 @@ export type NewFile =
 export async function readState(file: NewFile): Promise<'missing' | 'same' | 'different'> {
   if (!(await exists(file.path))) return 'missing';
   const found = await ('target' in file ? readlink(file.path) : readFile(file.path, 'utf8')).catch(() => undefined);
-  return found?.trim() === ('target' in file ? file.target : file.content).trim() ? 'same' : 'different';
+  if (found === undefined) return 'different';
+  const wanted = 'target' in file ? file.target : file.content;
+  return essenceOf(found, file) === essenceOf(wanted, file) ? 'same' : 'different';
+}
+
+/** The comments at the top of a file differ between releases. A secret has no comments. */
+function essenceOf(text: string, file: NewFile): string {
+  return ('secret' in file ? text : text.replace(/^(?:#.*\n)+/, '')).trim();
 }
 
 export function exists(path: string): Promise<boolean> {

@@ -14,6 +14,7 @@ import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { drillBytesOf } from '../restore-build/scratch/scratch-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
+import { describeCompaction } from './compaction.ts';
 import { resolveLinks } from './directories.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
@@ -23,7 +24,7 @@ import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { retentionFor } from './retention.ts';
 import { isExample, planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
-import { checkExistingStores } from './stores.ts';
+import { checkExistingStores, findUnnamedBackups } from './stores.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
 
@@ -65,8 +66,11 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   progress({ step: 'ask', message: 'querying the members and the stores' });
   const view = await probeCluster(accessOf(preliminary.clusters[draft.cluster]!), { signal, logger });
   addOtherMembers(draft, preliminary, view);
-  await checkExistingStores(draft.cluster, identity, { ...context, config: preliminary });
+  draft.notes.push(...describeCompaction(preliminary.clusters[draft.cluster]!));
   const warnings = [...first.warnings, ...access.warnings, ...(await addDiskSettings(draft, preliminary, view, etcd, identity))];
+  if (given('cluster') === undefined)
+    warnings.push(...(await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary })));
+  await checkExistingStores(draft.cluster, identity, { ...context, config: draft.load().config });
   warnings.push(...(await addDrillBinary(draft, etcd.binary)));
   if (identity === undefined)
     warnings.push(
@@ -113,6 +117,24 @@ async function offerEncryption(
     'Also back up the CAs and keys of the control plane? A rebuild needs them. The service can then read every file on this host.';
   if ((await agrees(question)) !== false) draft.set(files, [etcd.filesPreset]);
   return identity;
+}
+
+/** @returns warnings */
+async function continueUnnamedBackups(
+  draft: Draft,
+  view: ClusterView,
+  identity: IdentitySource | undefined,
+  context: JobContext,
+): Promise<string[]> {
+  const backups = await findUnnamedBackups(draft.cluster, view, context);
+  const name = backups[0]?.cluster;
+  if (name === undefined) return [];
+  draft.renameCluster(name);
+  const staysPlain = identity !== undefined && backups.some(({ manifest }) => manifest.stored.encryption === 'none');
+  return [
+    `the store already has backups of this cluster as "${name}", so the service keeps that name, and its retention applies to them: --cluster NAME leaves them alone`,
+    ...(staysPlain ? ['the earlier backups stay unencrypted'] : []),
+  ];
 }
 
 /** With only the local member as an endpoint, no command would reach the cluster while that member is down. */

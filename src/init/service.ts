@@ -7,6 +7,7 @@ import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { runCommand } from '../platform/service/run-command.ts';
+import { hasSelinux } from '../store/local/selinux-label.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
@@ -36,6 +37,8 @@ export interface ServicePlan {
   /** These need the static user. */
   readonly directories: readonly string[];
   readonly createsUser: boolean;
+  /** False without systemd, and while the service uses its state directories. */
+  readonly laysOutState: boolean;
   /** The command that starts the service. */
   readonly start: string;
   readonly warnings: readonly string[];
@@ -56,7 +59,10 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
   const systemd = await probeSystemd(signal);
 
   const directories = writableDirectoriesOf(draft, config, cluster);
-  const createsUser = directories.length > 0 && (await readServiceUser()) === undefined;
+  const laysOutState = systemd.isInstalled && !systemd.isServiceRunning;
+  // Under SELinux, systemd may not give the files of root to a dynamic user.
+  const needsUser = directories.length > 0 || (laysOutState && (await hasSelinux()));
+  const createsUser = needsUser && (await readServiceUser()) === undefined;
   if (createsUser && systemd.isServiceRunning) throw dynamicUserError(directories);
   for (const path of directories) await requireUsableDirectory(path);
 
@@ -71,6 +77,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
     environmentFile: Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined,
     paths: await readUsedPaths(directories, inputs, readsAllFiles),
     readsAllFiles,
+    lacksUserNamespaces: (await readUserNamespaceLimit()) === 0,
   };
 
   const missingUnits = await readMissingUnits();
@@ -81,7 +88,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
     ...missingUnits.warnings,
     ...(await findStartWarnings(systemd)),
   ];
-  return { files, directories, createsUser, start: startCommandOf(systemd), warnings };
+  return { files, directories, createsUser, laysOutState, start: startCommandOf(systemd), warnings };
 }
 
 async function probeSystemd(signal: AbortSignal): Promise<Systemd> {
@@ -93,6 +100,10 @@ async function probeSystemd(signal: AbortSignal): Promise<Systemd> {
     supportsCredentials: version === undefined || version >= FIRST_WITH_CREDENTIALS,
     isServiceRunning: state !== undefined,
   };
+}
+
+async function readUserNamespaceLimit(): Promise<number | undefined> {
+  return readFile('/proc/sys/user/max_user_namespaces', 'utf8').then(Number, () => undefined);
 }
 
 function storeDirectoriesOf({ stores }: Config): string[] {

@@ -1,9 +1,16 @@
 /** Checks the stores before `init` relies on them. */
 import { existsSync } from 'node:fs';
+import { listClusters } from '../catalog/clusters.ts';
 import { loadCatalog } from '../catalog/load.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
+import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
+import { hex } from '../etcd/ids.ts';
+import type { ClusterView } from '../etcd/types.ts';
+import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
+import { lineageOf } from '../restore/old-data.ts';
 import { testStores } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
@@ -23,18 +30,49 @@ export async function requireWorkingStores(stores: readonly Store[], context: Jo
   });
 }
 
-/**
- * Lists the stores that exist, without writing anything.
- * @throws WardenError `refused` if this host would add backups with a new key, or none, to encrypted ones
- */
-export async function checkExistingStores(cluster: string, identity: IdentitySource | undefined, given: JobContext): Promise<void> {
+/** Opens the stores that exist, without writing anything. */
+async function withExistingStores<Result>(
+  given: JobContext,
+  work: (stores: readonly Store[], context: JobContext) => Promise<Result>,
+): Promise<Result | undefined> {
   // Listings are recorded in the state directory. Nothing can be created below this one.
   const config = { ...given.config, stateDir: '/dev/null' };
   const context = { ...given, config };
   const names = Object.values(config.stores).flatMap((store) => (store.type !== 'local' || existsSync(store.path) ? [store.name] : []));
-  const encrypted = await withStores(config, names, context.logger, async (stores) => {
+  if (names.length === 0) return undefined;
+  return withStores(config, names, context.logger, async (stores) => {
     await requireWorkingStores(stores, context, ['list']);
-    if (stores.length === 0 || identity === 'kept' || identity === 'elsewhere') return undefined;
+    return work(stores, context);
+  });
+}
+
+/**
+ * Finds the backups that `run` or `backup` took of this cluster without a name. With a second name in the store, every
+ * command would need `--cluster`, and no retention would remove the earlier backups.
+ * @returns nothing if the stores already have backups under `name`
+ */
+export async function findUnnamedBackups(name: string, view: ClusterView, given: JobContext): Promise<readonly Backup[]> {
+  const found = await withExistingStores(given, async (stores, context) => {
+    const { clusters } = await listClusters(stores, context);
+    if (clusters.includes(name) || !clusters.includes(UNNAMED_CLUSTER)) return [];
+    const catalog = await loadCatalog(stores, UNNAMED_CLUSTER, context);
+    return isCatalogOf(view, catalog) ? catalog.backups : [];
+  });
+  return found ?? [];
+}
+
+function isCatalogOf(view: ClusterView, catalog: Catalog): boolean {
+  const clusterId = hex(view.clusterId);
+  if (!lineageOf(catalog).includes(clusterId)) return false;
+  if (clusterId !== DEFAULT_CLUSTER_ID) return true;
+  // Unrelated hosts share this ID, so the name of the member must match too.
+  return catalog.backups.some(({ manifest }) => view.members.some(({ name }) => name === manifest.member?.name));
+}
+
+/** @throws WardenError `refused` if this host would add backups with a new key, or none, to encrypted ones */
+export async function checkExistingStores(cluster: string, identity: IdentitySource | undefined, given: JobContext): Promise<void> {
+  const encrypted = await withExistingStores(given, async (stores, context) => {
+    if (identity === 'kept' || identity === 'elsewhere') return undefined;
     return (await loadCatalog(stores, cluster, context)).backups.find(({ manifest }) => manifest.stored.encryption === 'age');
   });
   if (encrypted === undefined) return;

@@ -22,9 +22,11 @@ export interface ServiceNeeds {
   readonly paths: readonly UsedPath[];
   /** The service must read files that only root can read. */
   readonly readsAllFiles: boolean;
+  readonly lacksUserNamespaces?: boolean;
 }
 
-export function dropInOf({ config, credentials, systemd, environmentFile, paths, readsAllFiles }: ServiceNeeds, wants?: string): string {
+export function dropInOf(needs: ServiceNeeds, wants?: string): string {
+  const { config, credentials, systemd, environmentFile, paths, readsAllFiles, lacksUserNamespaces = false } = needs;
   const failsWithoutCredential = systemd === 247 || systemd === 248;
   const unit = [
     ...(wants === undefined ? [] : [`Wants=${wants}`]),
@@ -38,6 +40,7 @@ export function dropInOf({ config, credentials, systemd, environmentFile, paths,
     ...(failsWithoutCredential ? ['# This systemd fails on the optional credentials of the unit, so drop them.', 'LoadCredential='] : []),
     ...[...credentials].map(([name, path]) => `LoadCredential=${name}:${escaped(path)}`),
     ...new Set(paths.flatMap(accessTo)),
+    ...(lacksUserNamespaces && !readsAllFiles ? ['# This host has user.max_user_namespaces=0.', 'PrivateUsers=no'] : []),
     ...(readsAllFiles
       ? [
           '# The service can read every file.',

@@ -104,3 +104,22 @@ test('init --accept-cluster names the backup whose writes the rebuilt cluster la
   const { loss } = JSON.parse(await host.sh('etcd-warden init --yes --json --accept-cluster --to /srv/backups'));
   expect(loss.verdict).toBe('lost');
 });
+
+test('on a hardened host, the service starts without user namespaces, and systemd has no state to move or to chown', async () => {
+  const host = await addHost('hardened');
+  await startEtcd([host]);
+  // Each user namespace has its own limit, so this changes only the test hosts.
+  const limit = '/proc/sys/user/max_user_namespaces';
+  const before = await host.read(limit);
+  onTestFinished(async () => void (await host.sh(`cat >${limit}`, { input: before })));
+  await host.sh(`echo 0 >${limit}; etcd-warden backup --to /var/lib/etcd-warden/backups`);
+  const imitateSelinux = 'mount -t tmpfs none /sys/fs; mkdir /sys/fs/selinux; touch /sys/fs/selinux/enforce';
+  await host.sh(['unshare', '--mount', 'sh', '-ec', `${imitateSelinux}; etcd-warden init --yes`]);
+  expect(await host.sh('readlink /var/lib/etcd-warden')).toBe('private/etcd-warden\n');
+  // Each user has a separate cache of the catalog.
+  expect(await host.sh('find /var/lib/private -mindepth 1 ! -user etcd-warden ! -name "catalog.*"')).toBe('');
+  await host.sh('systemctl daemon-reload');
+  await backUpAsService(host);
+  // An earlier release wrote other comments, which do not keep init from running again.
+  await host.sh("sed -i '/^#/d' /etc/etcd-warden/config.yaml; etcd-warden init --dry-run");
+});

@@ -3,6 +3,12 @@ import { readdir } from 'node:fs/promises';
 import { WardenError } from '../../errors.ts';
 
 const CHCON_TIMEOUT_MS = 60_000;
+const SELINUX_MOUNT = '/sys/fs/selinux';
+
+/** Without SELinux, its mount point is empty or missing. */
+export async function hasSelinux(mount = SELINUX_MOUNT): Promise<boolean> {
+  return (await readdir(mount).catch(() => [])).length > 0;
+}
 
 /**
  * Recursively gives a replacement the SELinux label of the original. Otherwise etcd may not be allowed to read it. Does
@@ -14,10 +20,9 @@ export async function copySelinuxLabel(
   reference: string,
   path: string,
   { signal, hint }: { readonly signal: AbortSignal; readonly hint: string },
-  { selinux, chcon }: { selinux: string; chcon: string } = { selinux: '/sys/fs/selinux', chcon: 'chcon' },
+  { selinux, chcon }: { selinux: string; chcon: string } = { selinux: SELINUX_MOUNT, chcon: 'chcon' },
 ): Promise<void> {
-  // Without SELinux this is an empty mount point, or missing.
-  if ((await readdir(selinux).catch(() => [])).length === 0) return;
+  if (!(await hasSelinux(selinux))) return;
   const args = ['--recursive', `--reference=${reference}`, path];
   const failure = await new Promise<string | undefined>((resolve) => {
     execFile(chcon, args, { env: { PATH: process.env['PATH'], LANG: 'C' }, timeout: CHCON_TIMEOUT_MS, signal }, (error, _, stderr) =>
