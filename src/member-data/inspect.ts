@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { asError, WardenError } from '../errors.ts';
+import { findNearbyDataDirs } from '../local-data/nearby.ts';
 import { hex } from '../etcd/ids.ts';
 import { walDirectoryOf } from '../local-data/data-dir.ts';
 import type { Head } from '../mvcc/head.ts';
@@ -160,9 +161,9 @@ async function diagnoseMissingDatabase(path: string): Promise<WardenError> {
           hint: 'specify the data directory of a member, such as /var/lib/etcd',
         })
       : new WardenError('disk-failed', `cannot read ${path}: ${names.message}`, { hint: 'run this command as root or as the etcd user' });
-  const inner = names.find((name) => name === 'etcd' || name.endsWith('.etcd'));
+  const nearby = await findNearbyDataDirs(path);
   return new WardenError('usage', `${path} is not an etcd data directory: it has no member/snap/db`, {
-    hint: inner === undefined ? "specify the directory from etcd's --data-dir flag" : `did you mean ${join(path, inner)}?`,
+    hint: nearby.length === 0 ? "specify the directory from etcd's --data-dir flag" : `did you mean ${nearby.join(' or ')}?`,
   });
 }
 

@@ -24,6 +24,8 @@ export interface MemberSetup {
   readonly settings?: string | undefined;
   /** How most settings are written. Undefined means as flags. */
   readonly form?: 'variable' | 'file' | undefined;
+  /** On systemd, the client URLs that the unit advertises and listens on. */
+  readonly clients?: Pick<Launch, 'clientUrls' | 'listenClientUrls'>;
   /** An OpenShift operator manages etcd, so its members must not be changed manually. */
   readonly openshift?: true;
   /** A path of the host. Undefined if it is unknown or {@link DetectedPlatform.doubt} is set. */
@@ -211,7 +213,13 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
     unit,
     manifest,
     unknown,
-    ...(platform === 'systemd' && next !== undefined ? { settings: settings && `/${settings.path}`, form: formOf(next) } : {}),
+    ...(platform === 'systemd' && next !== undefined
+      ? {
+          settings: settings && `/${settings.path}`,
+          form: formOf(next),
+          clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls },
+        }
+      : {}),
     ...(hasDirectories ? { dataDir, walDir, inside: isMapped ? inside : undefined } : {}),
   };
 }

@@ -27,7 +27,7 @@ import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext } from '.
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
 export async function buildMembers(request: BuildRequest, context: RestoreContext): Promise<BuildResult> {
-  const { cluster, minor, owner, source } = request;
+  const { cluster, minor, source } = request;
   const { signal, logger } = context;
   requireMembers(request);
   const preferred = await chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms: false }, signal);
@@ -40,7 +40,7 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     const { database, builder } = await buildDatabases(request, chosen, stagings, context);
     for (const staging of stagings) {
       await writeLogs(staging, cluster, minor);
-      await finishStaging(staging, owner, signal);
+      await finishStaging(staging, request, signal);
       await syncStaging(staging);
     }
     const record = recordOf(request, database, context.now());

@@ -83,7 +83,7 @@ export function patternOf(path: string, member: string): string {
 
 /** The defaults of etcd and etcdutl. */
 const DEFAULT_NAME = 'default';
-const DEFAULT_PEER_URL = 'http://localhost:2380';
+export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
 /** Without `--initial-cluster` the cluster has one member, at localhost. */
 export function resolveMembers(options: MemberOptions): ResolvedMembers {

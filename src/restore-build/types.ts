@@ -145,6 +145,8 @@ export interface BuildRequest extends Omit<DatabaseRequest, 'path'> {
   readonly needed?: readonly NeededPath[] | undefined;
   /** If undefined, `resolveOwner` decides. */
   readonly owner: Owner | undefined;
+  /** The user of the systemd unit that will start etcd, unless that is root. */
+  readonly etcdUser?: Owner | undefined;
   readonly attempt: number;
 }
 

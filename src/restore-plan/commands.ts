@@ -160,7 +160,7 @@ function stagedSourceFlags({ source, sourceFlags }: PlanInput): string[] {
   ];
 }
 
-function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
+export function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
   return [
     ...(revision === undefined ? [] : ['--revision', revision.toString()]),
     ...only.flatMap((prefix) => ['--only', prefix.toString()]),

@@ -53,7 +53,7 @@ function etcdSettings(
     ['data-dir', dataDir],
     ...(walDir === undefined ? [] : [['wal-dir', walDir] satisfies [string, string]]),
     ['listen-peer-urls', listenUrls(peerUrls)],
-    ['listen-client-urls', listenUrls(clientUrls)],
+    ['listen-client-urls', listenUrls(target.listenClientUrls ?? clientUrls)],
     ['advertise-client-urls', clientUrls.join(',')],
     ['initial-advertise-peer-urls', peerUrls.join(',')],
     ['initial-cluster', initialClusterOf(cluster)],

@@ -60,6 +60,8 @@ export interface PlanTarget extends BuildTarget {
   readonly occupied: boolean | undefined;
   /** If undefined, the client URLs come from the configured endpoints, or else are guessed from the peer port. */
   readonly clientUrls: readonly string[] | undefined;
+  /** Set if the unit on this host shows them. Otherwise they follow from the client URLs. */
+  readonly listenClientUrls?: readonly string[];
   /** The directories as etcd sees them in its container. */
   readonly inside?: Directories;
 }

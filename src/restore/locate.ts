@@ -9,7 +9,7 @@ import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
 import { refused } from '../restore-build/errors.ts';
 import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
-import { type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from '../restore-build/targets.ts';
+import { DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from '../restore-build/targets.ts';
 import type { BuildTarget, NewCluster } from '../restore-build/types.ts';
 
 export interface LocationOptions {
@@ -162,12 +162,19 @@ export function planTargets(
       const own = platform.local?.find((each) => each.member === member);
       const here =
         names.includes(member) || own !== undefined || (await resolvesToThisHost(urls[0]!, { signal, timeoutMs: DNS_TIMEOUT_MS }));
-      const clientUrls = oldClientUrlsOf(member, urls, oldMembers);
+      // Under any name, a single member takes the place of this host's etcd, whose clients must still reach it.
+      const isSuccessor = here && initialCluster.size === 1 && platform.local?.length === 1;
+      const clients = isSuccessor ? platform.clients : own?.clients;
+      const oldClientUrls = oldClientUrlsOf(member, urls, oldMembers);
+      const hasNewAddress = oldClientUrls === undefined && !haveSameUrls(urls, [DEFAULT_PEER_URL]);
+      const kept = hasNewAddress ? undefined : clients;
+      const clientUrls = oldClientUrls ?? kept?.clientUrls;
       const { dataDir, inside } = own ?? platform;
       return {
         ...target,
         here,
         clientUrls: clientUrls?.length === 0 ? undefined : clientUrls,
+        ...(kept !== undefined && kept.listenClientUrls.length > 0 && { listenClientUrls: kept.listenClientUrls }),
         occupied: here ? await isOccupied(target.dataDir) : undefined,
         ...(inside !== undefined && dataDir === target.dataDir ? { inside } : {}),
       };

@@ -52,8 +52,11 @@ export const RESTORE_FLAGS = [
   'This host:',
   ['--data-dir <path>', 'data directory; {member} stands for the name (default: from the configuration, else NAME.etcd)'],
   ['--wal-dir <path>', 'WAL directory, if etcd runs with --wal-dir'],
-  ['--replace', 'if the directory is not empty, move it to NAME.before-restore-TIME'],
-  ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory, else of its parent)'],
+  ['--replace', 'if the directory of --data-dir is not empty, move it to NAME.before-restore-TIME'],
+  [
+    '--owner <owner>',
+    "USER[:GROUP] of the new files (default: owner of the old directory, else of its parent; instead of root, the user of etcd's unit)",
+  ],
   ['--platform <platform>', 'for the steps of the plan: auto (default), systemd, kubeadm, rke2, k3s, docker, statefulset or plain'],
   'StatefulSet:',
   [

@@ -106,7 +106,7 @@ async function printPreview({ invocation, settings, inputs }: RestoreCall, optio
 
 async function restoreMembers({ invocation, settings, inputs }: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
   const { context, output } = invocation;
-  const { prepared, performed, plan } = await runRestore(
+  const finished = await runRestore(
     options,
     inputs,
     {
@@ -125,7 +125,7 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
     },
     context,
   );
-  return { json: restoredJson(prepared, performed, plan), text: restoredText(prepared, performed, plan, inputs.stores) };
+  return { json: restoredJson(finished), text: restoredText(finished, inputs.stores) };
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */

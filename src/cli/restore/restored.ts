@@ -3,9 +3,8 @@ import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { reconstructionText } from '../../member-data/reconstruction.ts';
-import type { PerformedRestore } from '../../restore/perform.ts';
+import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore-plan/notes.ts';
-import type { RestorePlan } from '../../restore-plan/types.ts';
 import type { PreparedRestore } from '../../restore/prepare.ts';
 import type { BuiltDatabase } from '../../restore-build/types.ts';
 import type { Store } from '../../store/types.ts';
@@ -15,12 +14,9 @@ import { commandsText } from '../output/steps.ts';
 import { count, indented, labelled, type Text } from '../output/text.ts';
 import { remainingSteps, remainingText } from './plan-text.ts';
 
-export function restoredText(
-  prepared: PreparedRestore,
-  { built, announced, warnings }: PerformedRestore,
-  plan: RestorePlan,
-  stores: readonly Store[],
-): Text {
+export function restoredText(finished: FinishedRestore, stores: readonly Store[]): Text {
+  const { prepared, performed, plan } = finished;
+  const { built, announced, warnings } = performed;
   // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
   const locationOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
   const { database, targets, builder, record } = built;
@@ -47,13 +43,23 @@ export function restoredText(
     announced.length > 0 && `recorded in ${announced.map(locationOf).join(', ')}, so that backups of the new cluster are accepted`,
     labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
     '',
-    plan.platform.name === 'statefulset'
-      ? 'etcd is NOT STARTED yet. Do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
-      : [
-          `etcd is NOT STARTED yet. Do not let clients connect until \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
-          '',
-          remainingText(plan, members),
-        ],
+    nextStepsText(finished, members),
+  ];
+}
+
+function nextStepsText({ plan, notReplaced }: FinishedRestore, members: readonly string[]): Text {
+  const notStarted = 'etcd is NOT STARTED yet. Do not let clients connect until `etcd-warden restore --check` succeeds.';
+  if (plan.platform.name === 'statefulset') return `${notStarted} See the StatefulSet plan for the next steps.`;
+  return [
+    `${notStarted} Next steps for ${members.join(', ')}:`,
+    '',
+    remainingText(plan, members),
+    // This comes last, where it stays on the screen.
+    notReplaced !== undefined && [
+      '',
+      `warning: ${notReplaced.reason}. To replace it, skip the steps above, and run:`,
+      indented(commandsText([notReplaced.command]), 3),
+    ],
   ];
 }
 
@@ -83,11 +89,8 @@ function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Re
   return { changes: { revision: point.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
 }
 
-export function restoredJson(
-  prepared: PreparedRestore,
-  { built, announced, warnings, loss }: PerformedRestore,
-  plan: RestorePlan,
-): Record<string, unknown> {
+export function restoredJson({ prepared, performed, plan, notReplaced }: FinishedRestore): Record<string, unknown> {
+  const { built, announced, warnings, loss } = performed;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
   return {
@@ -112,7 +115,7 @@ export function restoredJson(
     targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null })),
     announced,
     notes: prepared.notes,
-    warnings,
+    warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],
     steps: remainingSteps(
       plan,
       targets.map(({ member }) => member),

@@ -70,6 +70,19 @@ describe('a target directory', () => {
     });
   });
 
+  test.each([true, false])(
+    'that misses the data directory by one level is refused, and the hint names it (replace: %s)',
+    async (replace) => {
+      oldMember(at('lib/m1'));
+      oldMember(at('lib/m1.before-restore-20261122T100000000Z'));
+      for (const path of [at('lib'), at('lib/m1/member')])
+        await expect(check([target('m1', path)], replace)).rejects.toMatchObject({
+          code: 'refused',
+          hint: `did you mean --data-dir ${at('lib/m1')}?`,
+        });
+    },
+  );
+
   test('is resolved through a symbolic link, and a dangling link is refused', async () => {
     oldMember(at('real'));
     symlinkSync(at('real'), at('link'));

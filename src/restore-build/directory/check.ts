@@ -6,10 +6,12 @@ import { findWriteObstacle } from '../../local-data/files.ts';
 import { findProcessUsing } from '../../local-data/in-use.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
+import { findNearbyDataDirs } from '../../local-data/nearby.ts';
 import { findTrappedPath, type NeededPath } from '../../local-data/other-files.ts';
 import type { Owner } from '../../local-data/owner.ts';
 import { concurrentChangeError } from '../../local-data/renames.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
+import { command } from '../../util/quote.ts';
 import { refused, usageError } from '../errors.ts';
 import type { BuildTarget } from '../types.ts';
 import { findLeftovers } from './leftovers.ts';
@@ -87,6 +89,7 @@ async function checkLocation(location: TargetLocation, { replace, isStoppedFirst
   const isLeftover = (each: Directory): boolean => (each === data ? leftovers.data !== undefined : leftovers.blocked);
   // The restore automatically removes the leftovers of a killed restore.
   const occupied = directories.filter((each) => each.contents.length > 0 && !isLeftover(each));
+  if (occupied.includes(data)) await refuseNearMiss(data);
   if (replace) for (const each of occupied) refuseForeign(each, each === data);
   if (isStoppedFirst !== true) await refuseInUse(location, occupied, signal);
   if (!replace) for (const each of occupied) refuseOccupied(each, each === data);
@@ -116,12 +119,22 @@ function refuseOccupied({ path, built, contents, staying }: Directory, isData: b
   );
 }
 
+async function refuseNearMiss({ path, contents }: Directory): Promise<void> {
+  if (contents.includes('member')) return;
+  const nearby = await findNearbyDataDirs(path);
+  if (nearby.length === 0) return;
+  throw refused(
+    `${path} is not an etcd data directory: it contains ${listFirstNames(contents)}`,
+    `did you mean ${nearby.map((each) => command('--data-dir', each)).join(' or ')}?`,
+  );
+}
+
 /** --replace must not move another application's data. */
 function refuseForeign({ path, contents }: Directory, isData: boolean): void {
   if (contents.some((name) => (isData ? name === 'member' || isMovedAway(name) : name.endsWith('.wal')))) return;
   throw refused(
     `${path} is not an etcd ${isData ? 'data' : 'WAL'} directory: it contains ${listFirstNames(contents)}`,
-    `${isData ? `a data directory contains ${join(path, 'member')}; ` : ''}if you do not need this directory, move it away manually`,
+    `${isData ? `a data directory contains ${join(path, 'member')}; ` : ''}name the directory that etcd uses, or a new one`,
   );
 }
 

@@ -40,10 +40,12 @@ async function lookUpId(name: string, [binary, ...args]: readonly [string, ...st
 /**
  * A new directory gets the owner of the directory that it replaces. If there is none, root uses the owner of the parent
  * directory. Other users keep ownership themselves, because a parent such as /tmp belongs to root.
+ * @param etcdUser takes the place of root, whose files etcd could not open
  */
-export async function resolveOwner({ template, buildDirectory }: Directory, wanted: Owner | undefined): Promise<Owner> {
+export async function resolveOwner({ template, buildDirectory }: Directory, wanted: Owner | undefined, etcdUser?: Owner): Promise<Owner> {
   if (wanted !== undefined) return wanted;
   const stats = template?.stats ?? (isRoot() ? await stat(buildDirectory) : undefined);
+  if (stats?.uid === 0 && etcdUser !== undefined) return etcdUser;
   return stats === undefined ? currentOwner() : { uid: stats.uid, gid: stats.gid };
 }
 

@@ -18,7 +18,7 @@ import { basename, dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
 import { stampOf } from '../../local-data/moved-away.ts';
-import { changeOwner, type Owner } from '../../local-data/owner.ts';
+import { changeOwner } from '../../local-data/owner.ts';
 import { Renames } from '../../local-data/renames.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { copySelinuxLabel } from '../../store/local/selinux-label.ts';
@@ -26,6 +26,7 @@ import { temporaryName } from '../../store/temporary-files.ts';
 import { command, quote } from '../../util/quote.ts';
 import { writeNew } from './durable.ts';
 import type { Blocker } from './leftovers.ts';
+import type { BuildRequest } from '../types.ts';
 import { resolveOwner } from './owner.ts';
 import { BLOCKER, BUILDING, KEPT_SUFFIX, RECORD_SUFFIX, stagingName, type Directory, type TargetLocation } from './location.ts';
 import type { Staging } from './staging.ts';
@@ -51,9 +52,13 @@ export interface Published {
 const WAL_DIRECTORY = 'wal';
 
 /** Sets owner, mode and SELinux label, and writes the blocker. The caller must sync afterwards. */
-export async function finishStaging(staging: Staging, owner: Owner | undefined, signal: AbortSignal): Promise<void> {
+export async function finishStaging(
+  staging: Staging,
+  { owner, etcdUser }: Pick<BuildRequest, 'owner' | 'etcdUser'>,
+  signal: AbortSignal,
+): Promise<void> {
   const { location, data, wal, directory } = staging;
-  const dataOwner = await resolveOwner(location.data, owner);
+  const dataOwner = await resolveOwner(location.data, owner, etcdUser);
   if (wal !== undefined && location.wal !== undefined) {
     const { from, to } = dataRename(staging);
     const { dev, ino } = await stat(from, { bigint: true });
@@ -61,7 +66,7 @@ export async function finishStaging(staging: Staging, owner: Owner | undefined, 
     const inner = join(wal.directory, WAL_DIRECTORY);
     await mkdir(inner, { mode: 0o700 });
     await writeNew(join(inner, BLOCKER), Buffer.from(`${JSON.stringify(blocker)}\n`));
-    await changeOwner(wal.directory, await resolveOwner(location.wal, owner), undefined);
+    await changeOwner(wal.directory, await resolveOwner(location.wal, owner, etcdUser), undefined);
     await copyLabel(location.wal, wal.directory, signal);
   }
   // The staging directory itself keeps its owner until it is removed.

@@ -7,6 +7,7 @@ import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import type { RestorePlan } from '../../restore-plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import { findNotReplaced, type NotReplaced } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
@@ -30,6 +31,7 @@ export interface FinishedRestore {
   readonly performed: PerformedRestore;
   /** Contains the steps that remain. */
   readonly plan: RestorePlan;
+  readonly notReplaced: NotReplaced | undefined;
 }
 
 /** @throws WardenError the first refusal, before anything is changed */
@@ -62,7 +64,8 @@ export async function runRestore(
 
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
-    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave] }, plan };
+    const notReplaced = await findNotReplaced(options, prepared, old, planInput);
+    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave] }, plan, notReplaced };
   } finally {
     await prepared.close();
   }

@@ -13,6 +13,7 @@ import type { BuildRequest, Content } from '../../restore-build/types.ts';
 import type { ChosenMinor } from '../../restore-build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
 import { lineageOf } from '../old-data.ts';
+import { readUnitNeeds } from './etcd-unit.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 
@@ -31,6 +32,7 @@ export interface RestoreChoices {
 /** A restore that has not been checked yet. */
 export interface RestoreDraft extends RestoreChoices, Pick<PreparedRestore, 'request' | 'clusterIds'> {
   readonly locations: Locations;
+  readonly unitNotes: readonly string[];
   /** Empty if the first pages of the backup could not be read. */
   readonly oldMembers: readonly StoredMember[];
 }
@@ -49,11 +51,13 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
   const old = oldClusterOf(choices, inputs);
   const locations = await locateMembers(options, old, cluster, context.signal);
   const localMembers = options.purpose.kind === 'pod-plan' ? [] : members.names;
+  const targets = locations.targetsOf(localMembers);
+  const unit = options.purpose.kind === 'restore' ? await readUnitNeeds(locations.platform, targets, context.signal) : undefined;
 
   const request: BuildRequest = {
     source,
     cluster,
-    targets: locations.targetsOf(localMembers),
+    targets,
     content,
     minor: minor.minor,
     builder: options.builder,
@@ -61,11 +65,12 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
     replace: options.replace,
     needed: [...neededPathsOf(context.config), ...sourcePathsOf(options)],
     owner,
+    etcdUser: unit?.user,
     acceptSuspect: options.acceptSuspect,
     attempt,
     scratchDirectory: scratchDirectory(context.config),
   };
-  return { ...choices, request, locations, clusterIds: old.clusterIds, oldMembers: old.members };
+  return { ...choices, request, locations, unitNotes: unit?.notes ?? [], clusterIds: old.clusterIds, oldMembers: old.members };
 }
 
 function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {

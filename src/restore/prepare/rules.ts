@@ -43,7 +43,7 @@ function restoreRules(draft: RestoreDraft, access: ClusterAccess | undefined): P
     doubt: locations.doubt,
     platformRefusal: refuseRancher(draft),
     memberNotes: memberNotesOf(draft),
-    locationNotes: [],
+    locationNotes: draft.unitNotes,
   };
 }
 

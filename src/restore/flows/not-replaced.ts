@@ -1,0 +1,58 @@
+/** Explains a `--replace` that leaves etcd's data alone. Scripts rely on the default NAME.etcd, so the restore still writes there. */
+import { isSameFile } from '../../platform/instances/files.ts';
+import { newCluster } from '../../restore-build/identity.ts';
+import { contentArgs, restoreArgv } from '../../restore-plan/commands.ts';
+import type { PlanInput } from '../../restore-plan/types.ts';
+import { command } from '../../util/quote.ts';
+import type { PreparedRestore, RestoreOptions } from '../prepare.ts';
+import type { OldData } from './old-data.ts';
+
+export interface NotReplaced {
+  readonly reason: string;
+  /** Restores the same data in place, or prints the plan for that. */
+  readonly command: string;
+}
+
+export async function findNotReplaced(
+  options: RestoreOptions,
+  prepared: PreparedRestore,
+  old: OldData,
+  input: PlanInput,
+): Promise<NotReplaced | undefined> {
+  if (!options.replace) return undefined;
+  const written = prepared.request.targets.map(({ dataDir }) => dataDir);
+  const used = prepared.platform.local?.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+  const matches = await Promise.all(used.flatMap((dataDir) => written.map((target) => isSameFile('/', dataDir, target))));
+  if (matches.includes(true)) return undefined;
+  // If this host does not show etcd's directory, one that was named or had data is taken for it.
+  const mayBeUsed = options.dataDir !== undefined || old.paths.length > 0 || prepared.platform.platform === 'kubeadm';
+  if (used.length === 0 && mayBeUsed) return undefined;
+
+  const where = used.length === 0 ? '' : ` in ${used.join(', ')}`;
+  const why = options.dataDir === undefined ? 'without --data-dir, ' : '';
+  return {
+    reason: `etcd's data${where} was NOT REPLACED: ${why}the restore wrote to ${written.join(', ')}`,
+    command: command(...inPlaceArgv(options, prepared, input)),
+  };
+}
+
+/** One command restores a single member. Several members, or an unknown directory, need a plan. */
+function inPlaceArgv({ source }: RestoreOptions, { platform, summary }: PreparedRestore, input: PlanInput): string[] {
+  const plan = (...args: string[]): string[] => [
+    'etcd-warden',
+    'restore',
+    ...args,
+    ...input.sourceFlags,
+    ...contentArgs(input.content),
+    '--plan',
+  ];
+  if ('member' in source) {
+    const { path, walDir } = source.member;
+    return plan('--from-data-dir', path, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));
+  }
+  const { dataDir, walDir } = platform;
+  const [member, ...others] = summary?.members ?? [];
+  if (dataDir === undefined || member === undefined || others.length > 0) return plan(input.source.name);
+  const cluster = newCluster(new Map([[member.name, member.peerUrls]]), input.cluster.token);
+  return restoreArgv({ ...input, cluster }, { members: [member.name], dataDir, walDir, here: true, replace: true });
+}
