@@ -53,6 +53,7 @@ export const SHORT_NODES_FILES = [
   'statefulset-restore',
   'recover-statefulset-short',
   'recover-kubeasz',
+  'readme',
   'systemd-once',
   'systemd-init',
   'systemd-survivor',

@@ -52,16 +52,17 @@ export async function runStep(page: string, step: number, { hosts, placeholders,
   return Promise.all(outputs);
 }
 
-/** Confirms every question. */
+/** Accepts every suggested `yes`, and confirms every question. */
 export async function typeInTerminal(host: Shell, script: string, env: Reader['env'], onWaiting: () => void): Promise<string> {
   const terminal = ['script', '--quiet', '--return', '--command', 'stty cols 140 rows 50; cd; bash -eo pipefail -c "$BLOCK"', '/dev/null'];
   const [file, ...args] = host.commandLine(['timeout', `${BLOCK_TIMEOUT_S}`, ...terminal], { ...env, BLOCK: script, SHELL: '/bin/sh' });
   const child = spawn(file!, args);
-  let [raw, confirmed] = ['', 0];
+  let [raw, confirmed, accepted] = ['', 0, 0];
   child.stdin.on('error', () => undefined);
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => {
       raw += text;
+      for (; accepted < raw.split('[yes]').length - 1; accepted++) child.stdin.write('\n');
       for (; confirmed < raw.split('[y/N]').length - 1; confirmed++) child.stdin.write('y\n');
       if (confirmed > 0 && raw.slice(raw.lastIndexOf('[y/N]')).includes('recover --join')) onWaiting();
     });
