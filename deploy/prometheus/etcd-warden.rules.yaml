@@ -167,13 +167,13 @@ groups:
           description: The last backup failed because a disk was full.
           runbook: docs/alerts.md#etcdwardendiskfull
       - alert: EtcdWardenRetentionFails
-        expr: sum by (instance) (increase(etcd_warden_jobs_total{verb="prune",outcome!="ok"}[1d])) > 0
+        expr: sum by (instance) (increase(etcd_warden_jobs_total{verb="prune",outcome!="ok"}[1d])) > 0 or max by (instance) (etcd_warden_finding{code="retention-failed"}) == 1
         for: 0m
         labels:
           severity: warning
         annotations:
           summary: The daemon cannot prune old backups
-          description: Pruning old backups failed within the last day.
+          description: Old backups or changes could not be removed. The store grows until it is full.
           runbook: docs/alerts.md#etcdwardenretentionfails
       - alert: EtcdWardenMessagesFail
         expr: sum by (instance, receiver) (increase(etcd_warden_messages_total{outcome="failed"}[6h])) >= 3 unless sum by (instance, receiver) (increase(etcd_warden_messages_total{outcome="ok"}[6h])) > 0
@@ -775,6 +775,15 @@ groups:
           summary: '{{ $labels.cluster }}: a store lacks a backup that its change log needs'
           description: A store lacks a backup that its change log needs. If the other stores are lost, some points in time cannot be restored.
           runbook: docs/findings.md#base-backup-missing
+      - alert: EtcdDoctorLifecycleConflict
+        expr: max by (cluster) (etcd_warden_finding{code="lifecycle-conflict"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: the lifecycle rules of a store conflict with retention'
+          description: The lifecycle rules of a store conflict with retention. A store expires and archives objects by their age, regardless of retention rules, holds and the change log.
+          runbook: docs/findings.md#lifecycle-conflict
       - alert: EtcdDoctorBackupsDropped
         expr: max by (cluster) (etcd_warden_finding{code="backups-dropped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

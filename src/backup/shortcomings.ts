@@ -12,8 +12,22 @@ export function backupShortcomingsOf({ id, suspect, stores }: Pick<BackupResult,
 export function pruneShortcomingsOf(prune: PruneResult | Error): string[] {
   if (prune instanceof Error) return [`old backups were not removed: ${prune.message}`];
   const unlisted = prune.skipped.map(({ store, message }) => `nothing was removed, because store ${store} could not be listed: ${message}`);
-  const kept = prune.lines
+  return [...unlisted, ...failedRemovalsOf(prune)];
+}
+
+/** Names only the first backup of each store, because the others usually fail for the same reason. */
+export function failedRemovalsOf({ lines, changes = [] }: Pick<PruneResult, 'lines' | 'changes'>): string[] {
+  const failedLines = lines.filter(({ outcome }) => outcome === 'failed');
+  const backups = Array.from(
+    Map.groupBy(failedLines, ({ store }) => store),
+    ([store, own]) => {
+      const { id, detail = 'unknown reason' } = own[0]!;
+      const which = own.length === 1 ? `${id} was` : `${id} and ${own.length - 1} more were`;
+      return `backup ${which} not removed from store ${store}: ${detail}`;
+    },
+  );
+  const segments = changes
     .filter(({ outcome }) => outcome === 'failed')
-    .map(({ id, store, detail }) => `backup ${id} was not removed from store ${store}: ${detail ?? 'unknown reason'}`);
-  return [...unlisted, ...kept];
+    .map(({ store, detail = 'unknown reason' }) => `old change log segments were not removed from store ${store}: ${detail}`);
+  return [...backups, ...segments];
 }

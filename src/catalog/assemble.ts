@@ -41,7 +41,23 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     return [assembleBackup(manifest, scans, { ...backupFacts, differs: differing.length > 0 }, unreachable)];
   });
   const acceptances = scans.flatMap((scan) => scan.acceptances);
-  return { cluster, ...combineBackups(found, acceptances), oddities: anomalies, leftovers: scans.flatMap(leftoversOf), unreachable };
+  return {
+    cluster,
+    ...combineBackups(found, acceptances),
+    oddities: anomalies,
+    leftovers: scans.flatMap(leftoversOf),
+    unreachable,
+    ...archivedIn(scans),
+  };
+}
+
+function archivedIn(scans: readonly StoreScan[]): Pick<Catalog, 'archived'> {
+  const archived = new Map<string, ReadonlySet<string>>();
+  for (const { store, manifests } of scans) {
+    const ids = [...manifests.keys()].filter((id) => manifests.get(id)?.isArchived === true);
+    if (ids.length > 0) archived.set(store, new Set(ids));
+  }
+  return archived.size === 0 ? {} : { archived };
 }
 
 function combineBackups(

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileCache, type CatalogCache } from './cache.ts';
 import { listClusters } from './clusters.ts';
+import { readExpiries } from './lifecycle/read-expiries.ts';
 import { readCatalog, type ReadOptions } from './read.ts';
 import { settingsOf, trustOf } from './signing/settings.ts';
 import { withPrunedCopies } from './store-retention.ts';
@@ -71,13 +72,17 @@ const MIN_CACHED_OBJECTS = 100;
 export async function readTrustedCatalog(
   stores: readonly Store[],
   cluster: string,
-  { config, signal }: Pick<JobContext, 'config' | 'signal'>,
+  { config, signal, now = () => new Date() }: Pick<JobContext, 'config' | 'signal'> & Partial<Pick<JobContext, 'now'>>,
   { except, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
   const settings = settingsOf(config, cluster);
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const caching = options.cache === undefined ? { cache: catalogCache(config, MIN_CACHED_OBJECTS), reread } : {};
-  const catalog = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  const stored = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  // A caller with its own listing polls many clusters, and must not pay a request for each.
+  const queriesRules = options.listed === undefined;
+  const expiries = await readExpiries(stored, stores, { configs: config.stores, queriesRules, nowMs: now().getTime(), signal });
+  const catalog = expiries.length === 0 ? stored : { ...stored, expiries };
   if (settings === undefined) return catalog;
   // The rules of a store also explain the copies of a watched cluster.
   return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));

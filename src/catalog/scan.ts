@@ -1,4 +1,5 @@
 /** Lists one cluster on one store, and reads its small objects. The content of an object must match its key. */
+import { WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/object-keys.ts';
 import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../format/manifest.ts';
@@ -15,6 +16,8 @@ export interface FoundManifest {
   readonly status: 'present' | 'unreadable' | 'newer-schema';
   /** Defined if the status is `present`. */
   readonly manifest: Manifest | undefined;
+  /** The manifest is unreadable only because it is in an archive tier. */
+  readonly isArchived?: boolean;
 }
 
 export interface FoundCheck {
@@ -109,7 +112,7 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
     const { anomaly, status, manifest } = classifyManifest(result, info.key, cluster);
     if (anomaly !== undefined) report(info, anomaly.kind, anomaly.detail);
     const earlier = manifests.get(parsed.id)?.info;
-    if (earlier === undefined) manifests.set(parsed.id, { info, status, manifest });
+    if (earlier === undefined) manifests.set(parsed.id, { info, status, manifest, isArchived: isArchived(result) });
     else {
       // The object keys differ only in the revision. An operator or a tool added one of the two, and either may be wrong.
       report(info, 'unreadable-manifest', `${earlier.key} is another manifest for the same backup`);
@@ -120,6 +123,8 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
   const checks: FoundCheck[] = [];
   for (const { info, parsed, result } of readChecks) {
     const { id, kind, timeMs } = parsed;
+    // An unreadable result would count as a failure. An archived one is merely old.
+    if (isArchived(result) && (kind === 'verify' || kind === 'drill')) continue;
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     checks.push({ key: info.key, modified: info.modified, id, kind, timeMs, check: result instanceof Error ? undefined : result });
   }
@@ -130,6 +135,10 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
     else acceptances.push(result);
   }
   return { store: store.name, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
+}
+
+function isArchived(result: object): boolean {
+  return result instanceof WardenError && result.code === 'object-frozen';
 }
 
 /** Returns a manifest unwrapped, because the cache needs a value that serializes to the stored bytes. */

@@ -85,6 +85,8 @@ export async function openReader(
     const { key, size } = info;
     try {
       if (size > maxLength) throw new WardenError('manifest-invalid', `${key} has ${size} bytes, but at most ${maxLength} are allowed`);
+      if (info.isArchived === true)
+        throw new WardenError('object-frozen', `${key} is archived, and must be restored from the archive tier before it can be read`);
       const bytes = await store.get(key, { signal, maxLength });
       onResponse?.();
       const digest = digestOf(bytes);

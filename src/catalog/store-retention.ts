@@ -2,6 +2,7 @@
 import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import { sourcesOf } from './copies.ts';
+import { isRetiredOn } from './lifecycle/retired.ts';
 import { retentionBackup, retentionView } from './retention-view.ts';
 import { lastOfTheirKind } from './safeguards.ts';
 import type { Backup, Catalog } from './types.ts';
@@ -50,11 +51,15 @@ export function withPrunedCopies(catalog: Catalog, policy: ClusterPolicy): Catal
     const pruned = incompleteOn.filter((store) => {
       const { newest = -1, wanted } = known.get(store) ?? {};
       // Rules remove a copy only after a newer one has arrived. A store that receives nothing must not look complete.
-      return index < newest && wanted?.has(id) === false && copies.some((copy) => copy.store === store && copy.manifest === 'missing');
+      if (index >= newest) return false;
+      if (isRetiredOn(catalog, store, id)) return true;
+      return wanted?.has(id) === false && copies.some((copy) => copy.store === store && copy.manifest === 'missing');
     });
     if (pruned.length === 0 || sourcesOf(backup).length === 0) return backup;
     const state = pruned.length === incompleteOn.length && manifestsDiffer === undefined ? 'complete' : 'partial';
-    return { ...backup, state, pruned, copies: copies.filter(({ store }) => !pruned.includes(store)) };
+    // A rule for large objects expires only the data, and retention must still remove the manifest.
+    const remaining = copies.filter(({ store, manifest }) => !pruned.includes(store) || manifest === 'present');
+    return { ...backup, state, pruned, copies: remaining };
   });
   return { ...catalog, backups };
 }

@@ -138,6 +138,18 @@ export interface Trust {
   readonly except: readonly string[];
 }
 
+/** When a store removes objects by its own rules. */
+export interface StoreExpiry {
+  readonly store: string;
+  /** The ages at which backups and change log segments expire. */
+  readonly backupsMs: number | undefined;
+  readonly changesMs: number | undefined;
+  /** The time from which backups of any age are removed. This never excuses a loss. */
+  readonly dateMs: number | undefined;
+  /** When the store was listed. */
+  readonly listedMs: number;
+}
+
 /** All backups of one cluster, on all stores that were queried. */
 export interface Catalog {
   readonly cluster: string;
@@ -151,6 +163,10 @@ export interface Catalog {
   readonly leftovers: readonly Leftover[];
   /** Do not prune while any store is unreachable, because it may have holds and acceptances. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];
+  /** Absent if no store is known to expire objects. */
+  readonly expiries?: readonly StoreExpiry[];
+  /** By store, the IDs of the backups whose manifest is in an archive tier. Absent if there are none. */
+  readonly archived?: ReadonlyMap<string, ReadonlySet<string>>;
   /** Undefined if signatures are not checked. The change log must be signed by the same keys. */
   readonly trust?: Trust | undefined;
   /** Set with `trust`: the SHA-256 digests of signed objects other than manifests, such as key indexes. */

@@ -1,4 +1,5 @@
 /** Finds the change log segments that a store lacks and another store has. Pure. */
+import { expiryOn, hasExpired } from '../catalog/lifecycle/retired.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterChanges } from './cluster-changes.ts';
 import { obsoleteSegments } from './retention.ts';
@@ -26,7 +27,8 @@ export function pendingSegmentsFor(catalog: Catalog, changes: ClusterChanges | u
   // Copying what retention removes would never end, for example while an object lock keeps it in another store.
   const backupStores = new Set(catalog.backups.flatMap(({ copies }) => copies.map((copy) => copy.store)));
   const obsolete = new Set(obsoleteSegments(catalog, [...backupStores], changes, nowMs));
-  return lacking.filter((segment) => !obsolete.has(segment));
+  const expireAfterMs = expiryOn(catalog, store)?.changesMs;
+  return lacking.filter((segment) => !obsolete.has(segment) && !hasExpired(segment.storedMs, expireAfterMs, nowMs));
 }
 
 /** One store may have joined the segments that another still has separately. */

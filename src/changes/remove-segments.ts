@@ -1,5 +1,6 @@
 /** Removes change log segments from the stores, oldest first. */
 import { asError } from '../errors.ts';
+import { removalFailureText, requirePermission } from '../store/append-only.ts';
 import type { CallOptions, Store } from '../store/types.ts';
 import { damageMarkKey } from './segments/segments.ts';
 import type { StoredSegment } from './segments/stored-segments.ts';
@@ -26,7 +27,7 @@ export async function removeSegments(
 ): Promise<ChangesLine[]> {
   const lines = stores.map(async (store): Promise<ChangesLine | undefined> => {
     const here = segments.filter(({ stores: names }) => names.includes(store.name));
-    if (here.length === 0) return undefined;
+    if (here.length === 0 || store.isAppendOnly === true) return undefined;
     if (dryRun) return { store: store.name, outcome: 'would-remove', ...sizeOf(here) };
     return removeFrom(store, here.slice(0, MAX_REMOVALS_PER_RUN), signal);
   });
@@ -43,14 +44,16 @@ async function removeFrom(store: Store, segments: readonly StoredSegment[], sign
       if (stopped !== undefined) return;
       try {
         const result = await store.delete(segment.key, { signal });
-        if (result.outcome === 'kept') stopped = { outcome: 'locked', detail: keptText(result) };
-        else {
+        if (result.outcome === 'kept') {
+          requirePermission([result]);
+          stopped = { outcome: 'locked', detail: keptText(result) };
+        } else {
           if (segment.damaged === true) await store.delete(damageMarkKey(segment), { signal });
           removed.push(segment);
         }
       } catch (error) {
         signal.throwIfAborted();
-        stopped = { outcome: 'failed', detail: asError(error).message };
+        stopped = { outcome: 'failed', detail: removalFailureText(asError(error)) };
       }
     }
   }

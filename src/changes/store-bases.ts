@@ -3,6 +3,7 @@
  * that, so this finds the base backups that it lacks. Pure.
  */
 import { sourcesOf } from '../catalog/copies.ts';
+import { isRetiredOn } from '../catalog/lifecycle/retired.ts';
 import { type Backup, type Catalog, type Copy, isImported } from '../catalog/types.ts';
 import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
 import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
@@ -22,7 +23,7 @@ interface History {
 export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefined, nowMs: number): Catalog {
   if (changes === undefined) return catalog;
   const histories = historiesOf(catalog, changes, nowMs);
-  const lacking = (changes.holders ?? []).map((store) => ({ store, ids: histories.flatMap((each) => lackingBases(each, store)) }));
+  const lacking = (changes.holders ?? []).map((store) => ({ store, ids: histories.flatMap((each) => lackingBases(catalog, each, store)) }));
   const backups = catalog.backups.map((backup): Backup => {
     const baseFor = lacking.flatMap(({ store, ids }) => (ids.includes(backup.id) ? store : []));
     if (baseFor.length === 0) return backup;
@@ -109,8 +110,9 @@ function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, n
 }
 
 /** Segments that the store lacks usually wait in the daemon's directory, unless the store was added after their base backup. */
-function lackingBases({ segments, bases, from }: History, store: string): string[] {
-  const held = bases.filter(({ backup }) => sourcesOf(backup).includes(store));
+function lackingBases(catalog: Catalog, { segments, bases: all, from }: History, store: string): string[] {
+  const held = all.filter(({ backup }) => sourcesOf(backup).includes(store));
+  const bases = all.filter((base) => !isRetiredOn(catalog, store, base.id) || held.includes(base));
   const intended = bases.filter(({ backup }) => backup.manifest.stores.includes(store));
   const forAll = basesToAdd(held, intended, coverage(segments), from);
   const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));

@@ -43,13 +43,21 @@ export function expendableBackups(input: RetentionInput): RetentionVerdict[] {
 /** An upper bound while backups continue. A rule counts only periods that have a backup. */
 export function longestKeptMs(policy: RetentionPolicy, intervalMs = HOUR_MS): number {
   if (isEmptyPolicy(policy)) return Infinity;
-  const rules = [
+  return Math.max(policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => count * Math.max(periodMs, intervalMs)));
+}
+
+/** How far back the rules reach. The current period counts as the first. */
+export function promisedAgeMs(policy: RetentionPolicy, intervalMs: number): number {
+  return Math.max(policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => (count - 1) * Math.max(periodMs, intervalMs)));
+}
+
+function periodsOf(policy: RetentionPolicy): readonly (readonly [count: number, periodMs: number])[] {
+  return [
     [policy.keepLast, 0],
     [policy.keepHourly, HOUR_MS],
     [policy.keepDaily, DAY_MS],
     [policy.keepWeekly, 7 * DAY_MS],
     [policy.keepMonthly, 31 * DAY_MS],
     [policy.keepYearly, 366 * DAY_MS],
-  ] as const;
-  return Math.max(policy.keepWithinMs, ...rules.map(([count, periodMs]) => count * Math.max(periodMs, intervalMs)));
+  ];
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
 import type { StoreNote, Store } from './types.ts';
 import type { JobContext } from '../context.ts';
+import { DENIED_DELETION_HINT } from './append-only.ts';
 
 export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
 
@@ -59,12 +60,14 @@ async function testStore(
       const result = await store.delete(key, { signal });
       if (result.outcome === 'kept')
         throw new WardenError('refused', `${location} refuses to delete ${key}: ${result.reason}`, {
-          hint: 'backups work, but retention can remove them only when the store allows it',
+          hint:
+            result.isDenied === true ? DENIED_DELETION_HINT : 'backups work, but retention can remove them only when the store allows it',
         });
     },
   };
   let error: ErrorDetails | undefined;
   for (const step of steps) {
+    if (step === 'delete' && store.isAppendOnly === true) continue;
     progress({ step: 'try', message: `testing the store ${name}: ${step}`, subject: name });
     try {
       await work[step]();

@@ -37,6 +37,8 @@ export function withLocalResults(store: Store, directory: string): Store {
       return store.remarks ?? [];
     },
     versions: store.versions,
+    isAppendOnly: store.isAppendOnly,
+    readExpiry: store.readExpiry,
     ...(store.retryReason === undefined ? {} : { retryReason: store.retryReason.bind(store) }),
     ...(store.requireModifiable === undefined ? {} : { requireModifiable: store.requireModifiable.bind(store) }),
     async put(key, body, options) {

@@ -2,14 +2,25 @@ import { join } from 'node:path';
 import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { appendOnly } from './append-only.ts';
 import { withLocalResults } from './local-results.ts';
 import type { Store } from './types.ts';
+
+interface StoreTools {
+  readonly logger: Logger;
+  readonly stateDir: string;
+}
 
 /**
  * Opens a store without connecting to it.
  * @throws WardenError `config-invalid`
  */
-export async function openStore(config: StoreConfig, tools: { readonly logger: Logger; readonly stateDir: string }): Promise<Store> {
+export async function openStore(config: StoreConfig, tools: StoreTools): Promise<Store> {
+  const store = await openByType(config, tools);
+  return config.appendOnly === true ? appendOnly(store) : store;
+}
+
+async function openByType(config: StoreConfig, tools: StoreTools): Promise<Store> {
   if (config.type === 'local' && config.closed !== undefined) {
     const { closedStore } = await import('./local/closed.ts');
     return closedStore(config, config.closed);

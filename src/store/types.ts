@@ -12,6 +12,8 @@ export interface ObjectInfo {
   readonly modified: Date;
   /** An opaque value that changes with the object, even if its size and time do not. Only listings need to report it. */
   readonly etag?: string | number | undefined;
+  /** The listing shows that the object cannot be read until it is restored from the archive tier. */
+  readonly isArchived?: true;
 }
 
 export interface StoredObject {
@@ -62,7 +64,29 @@ export type DeleteResult =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'absent' }
   /** The object is protected by an object lock, a legal hold or the immutable attribute. */
-  | { readonly outcome: 'kept'; readonly until: Date | undefined; readonly reason: string };
+  | ({ readonly outcome: 'kept' } & Refusal);
+
+export interface Refusal {
+  /** When the store will allow the deletion, if it reports that. */
+  readonly until: Date | undefined;
+  readonly reason: string;
+  /** The cause is a missing permission instead of a lock, so waiting does not help. */
+  readonly isDenied?: true;
+}
+
+/** When the lifecycle rules of a bucket remove objects. */
+export interface Expiry {
+  /** The age of an object. */
+  readonly afterMs?: number | undefined;
+  /** The time from which objects of any age are removed. */
+  readonly dateMs?: number | undefined;
+}
+
+/** Stands for all objects of its kind. Without a size, the key is a prefix. */
+export interface SampleObject {
+  readonly key: string;
+  readonly size?: number;
+}
 
 export interface SweepOptions extends CallOptions {
   /** Newer leftovers are kept, unless the process that wrote them has certainly exited. */
@@ -119,7 +143,11 @@ export interface Store {
   readonly remarks?: readonly StoreNote[];
   /** Undefined for a directory. */
   readonly versions?: Versions | undefined;
+  /** The configuration forbids deletions. */
+  readonly isAppendOnly?: boolean | undefined;
 
+  /** Returns the earliest expiry of these objects. Only S3 shows its rules to clients. */
+  readExpiry?: ((samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry>) | undefined;
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
   check(neededBytes: number, options: CallOptions): Promise<void>;
   /** Only directories have it. Returns undefined if the file system has no size. */

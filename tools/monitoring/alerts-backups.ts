@@ -188,12 +188,11 @@ export const BACKUP_ALERTS: AlertGroup = {
     },
     {
       name: 'EtcdWardenRetentionFails',
-      expr: 'sum by (instance) (increase(etcd_warden_jobs_total{verb="prune",outcome!="ok"}[1d])) > 0',
+      expr: 'sum by (instance) (increase(etcd_warden_jobs_total{verb="prune",outcome!="ok"}[1d])) > 0 or max by (instance) (etcd_warden_finding{code="retention-failed"}) == 1',
+      finding: 'retention-failed',
       severity: 'warning',
       summary: 'The daemon cannot prune old backups',
-      means: 'Pruning old backups failed within the last day.',
-      check: 'The daemon log, and `etcd-warden prune --dry-run`.',
-      act: 'Fix the cause before the store is full.',
+      check: 'The daemon log, and `etcd-warden prune`. If a whole prune has failed, the alert lasts for a day.',
     },
     {
       name: 'EtcdWardenMessagesFail',

@@ -21,6 +21,9 @@ import { DROPPED, recordDropped } from './dropped.ts';
 import { readShortage } from './reserve.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
 import { isDataUnclear } from '../../catalog/retention-view.ts';
+import { APPEND_ONLY_REASON, removalFailureText, requirePermission } from '../../store/append-only.ts';
+import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
+import { settingsOf } from '../../catalog/signing/settings.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -77,6 +80,7 @@ export async function pruneCluster(
       const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
       const line = { ...verdict, store: store.name };
       if (verdict.action === 'keep') lines.push({ ...line, outcome: 'kept' });
+      else if (store.isAppendOnly === true) lines.push({ ...line, outcome: 'locked', detail: APPEND_ONLY_REASON });
       else if (dryRun || (skipped.length > 0 && !urgent.has(line.id))) lines.push({ ...line, outcome: 'would-remove' });
       else {
         const keepFiles = keepsFiles(backups.get(line.id)!, store.name, policy);
@@ -93,12 +97,16 @@ export async function pruneCluster(
     await pruneFilesOnlyStores(stores, catalog, new Set(gone), context);
   }
   const removed = changes && (await pruneChanges(stores, catalog, changes, { dryRun: dryRun || skipped.length > 0, now: at }, context));
+  const conflicts = lifecycleConflictsOf(catalog, policy, settingsOf(context.config, cluster)?.changes).map(({ code, message }) => ({
+    code,
+    message,
+  }));
   return {
     cluster,
     dryRun,
     lines,
     skipped,
-    remarks: [...stores.flatMap(({ remarks }) => remarks ?? []), ...dropped],
+    remarks: [...stores.flatMap(({ remarks }) => remarks ?? []), ...dropped, ...conflicts],
     ...(policy.stores && { rules: rulesByStore(policy) }),
     ...(removed === undefined || removed.length === 0 ? {} : { changes: removed }),
   };
@@ -172,6 +180,7 @@ async function remove(
     const { outcome, kept, reason } = await removeBackup(store, { ...request, id, signal });
     if (outcome === 'spared') return { ...line, action: 'keep', reasons: [reason ?? ''], outcome: 'kept' };
     if (outcome === 'kept') {
+      requirePermission(kept);
       const until = kept[0]?.until?.toISOString();
       const detail = `the store keeps it${until === undefined ? '' : ` until ${until}`}: ${kept[0]?.reason ?? 'object lock'}`;
       logger.info({ ...fields, until }, 'the store keeps the backup');
@@ -183,6 +192,6 @@ async function remove(
     signal.throwIfAborted();
     const error = asError(thrown);
     logger.error({ ...fields, err: error }, 'failed to remove the backup');
-    return { ...line, outcome: 'failed', detail: error.message };
+    return { ...line, outcome: 'failed', detail: removalFailureText(error) };
   }
 }

@@ -29,6 +29,7 @@ import { timelineOf, type TimelineDay } from './timeline.ts';
 import { backupsOfCluster, successionsOf } from '../../catalog/history/successions.ts';
 import type { Succession } from '../../format/succession.ts';
 import { type Mismatch, mismatchOf } from './mismatch.ts';
+import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 
 /** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
 export interface BackupInventory {
@@ -125,13 +126,15 @@ export interface InventoryBackup {
 
 /** Adds the limits that only the cluster's settings and the files of this host show. */
 export async function reviewLimits(
-  { backups }: Catalog,
+  catalog: Catalog,
   cluster: ClusterConfig,
   context: Pick<JobContext, 'config' | 'signal' | 'now'>,
 ): Promise<KeptKeys> {
+  const { backups } = catalog;
+  const conflicts = lifecycleConflictsOf(catalog, cluster.retention, cluster.changes);
   const { limits, notes } = await reviewKeptKeys(backups, cluster, context.signal);
   const dropped = await readDropped(cluster.name, backups, context);
-  return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits, ...dropped], notes };
+  return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits, ...conflicts, ...dropped], notes };
 }
 
 export function verificationPolicy({ verify }: ClusterConfig, now: Date): VerificationPolicy | undefined {

@@ -9,7 +9,7 @@ import { storeLocationsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { decimal, id, integer, lineage, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
+import { decimal, id, integer, lineage, list, oneOf, onlyTrue, optional, record, text } from '../../format/json-readers.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
 import type { StoreContents, StoreLoss } from './losses.ts';
 
@@ -29,7 +29,9 @@ const MAX_ENTRIES = 1_000_000;
 const readContents = record<StoreContents>({
   store: text,
   lineage,
-  backups: list(record<StoreContents['backups'][number]>({ id, timeMs: integer }), MAX_ENTRIES),
+  backups: list(record<StoreContents['backups'][number]>({ id, timeMs: integer, isHeld: optional(onlyTrue) }), MAX_ENTRIES),
+  backupsExpireMs: optional(integer),
+  changesExpireMs: optional(integer),
   changes: list(record<StoreContents['changes'][number]>({ first: decimal, last: decimal }), MAX_ENTRIES),
 });
 const readLoss = record<StoreLoss>({

@@ -14,6 +14,8 @@ export interface BackupLimit {
     | 'encryption-key-removed'
     | 'backups-dropped'
     | 'backups-hidden'
+    | 'lifecycle-conflict'
+    | 'retention-failed'
     | 'base-backup-missing'
     | Lapse['code'];
   readonly subject?: string;

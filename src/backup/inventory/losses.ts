@@ -3,6 +3,7 @@
  * stores have no trace of a deleted object, and a new backup would hide that the bucket was emptied. Pure.
  */
 import { sourcesOf } from '../../catalog/copies.ts';
+import { expiryOn, hasExpired, isArchivedOn, isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { retentionBackup } from '../../catalog/retention-view.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
@@ -18,7 +19,10 @@ export interface StoreContents {
   readonly store: string;
   readonly lineage: string;
   /** Oldest first. */
-  readonly backups: readonly { readonly id: string; readonly timeMs: number }[];
+  readonly backups: readonly { readonly id: string; readonly timeMs: number; readonly isHeld?: true | undefined }[];
+  /** The ages at which the store expired objects. The next listing may fail to read the rules. */
+  readonly backupsExpireMs?: number | undefined;
+  readonly changesExpireMs?: number | undefined;
   /** The parts of the change log that continue a backup. Revisions are decimal strings. */
   readonly changes: readonly { readonly first: string; readonly last: string }[];
 }
@@ -47,7 +51,9 @@ export function contentsOf({ catalog, changes }: Listing, store: string, lineage
   });
   // Retention treats a backup with an uncertain time by other rules.
   const intact = bases.filter((backup) => backup.doubt === undefined && isIntactOn(backup, store));
-  return { store, lineage, backups: intact.map(({ id, timeMs }) => ({ id, timeMs })), changes: usableChanges };
+  const backups = intact.map(({ id, timeMs, held }) => ({ id, timeMs, ...(held !== undefined && { isHeld: true as const }) }));
+  const expiry = expiryOn(catalog, store);
+  return { store, lineage, backups, backupsExpireMs: expiry?.backupsMs, changesExpireMs: expiry?.changesMs, changes: usableChanges };
 }
 
 /** @param listing must include the store */
@@ -63,7 +69,8 @@ export function lossAfter(revision: string, store: string, nowMs: number): Store
 
 function lossOfBackups(before: StoreContents, catalog: Catalog, policy: ClusterPolicy, nowMs: number): StoreLoss | undefined {
   const { store } = before;
-  const lost = lostBackupIds(before, catalog, policy);
+  const retired = retiredBackupIds(before, catalog, nowMs);
+  const lost = lostBackupIds(before, catalog, policy).filter((id) => !retired.has(id));
   const newest = lost.at(-1);
   if (newest === undefined) return undefined;
   const replaceable = new Set(catalog.backups.filter(isReplaceable).map(({ id }) => id));
@@ -75,6 +82,17 @@ function lossOfBackups(before: StoreContents, catalog: Catalog, policy: ClusterP
     message: `store ${store} has lost ${which}`,
     irreplaceable: lost.findLast((id) => !replaceable.has(id)),
   };
+}
+
+/** Expected expiry is retention, unless it takes the last copy of a held backup. */
+function retiredBackupIds({ store, backups, backupsExpireMs }: StoreContents, catalog: Catalog, nowMs: number): ReadonlySet<string> {
+  const remaining = new Set(catalog.backups.filter(isReplaceable).map(({ id }) => id));
+  const retired = backups.filter(({ id, timeMs, isHeld }) => {
+    if (isArchivedOn(catalog, store, id)) return true;
+    if (isHeld === true && !remaining.has(id)) return false;
+    return isRetiredOn(catalog, store, id) || hasExpired(timeMs, backupsExpireMs, nowMs);
+  });
+  return new Set(retired.map(({ id }) => id));
 }
 
 /** Any host may prune, so the rules decide whether a removal was one of ours. */
@@ -97,8 +115,10 @@ function lostBackupIds({ store, lineage, backups }: StoreContents, catalog: Cata
 function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, nowMs: number): StoreLoss | undefined {
   if (changes === undefined) return undefined;
   const { store, lineage } = before;
-  const keptAfter = windowStart(catalog, changes.segments, lineage, changes.keepMs, nowMs);
-  if (keptAfter === undefined) return undefined;
+  const windowAfter = windowStart(catalog, changes.segments, lineage, changes.keepMs, nowMs);
+  const unexpiredAfter = lastExpirableRevision(before, catalog, nowMs);
+  if (windowAfter === undefined || unexpiredAfter === undefined) return undefined;
+  const keptAfter = windowAfter > unexpiredAfter ? windowAfter : unexpiredAfter;
 
   const present = rangesOn(changes, store, lineage);
   for (const range of before.changes) {
@@ -109,6 +129,23 @@ function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, now
     return { store, kind: 'changes', foundMs: nowMs, message };
   }
   return undefined;
+}
+
+/**
+ * The changes after a backup are younger than that backup, so they cannot expire before it.
+ * @returns undefined if all changes may have expired
+ */
+function lastExpirableRevision(
+  { store, lineage, backups, changesExpireMs }: StoreContents,
+  catalog: Catalog,
+  nowMs: number,
+): bigint | undefined {
+  const expireAfterMs = expiryOn(catalog, store)?.changesMs ?? changesExpireMs;
+  const isOld = ({ timeMs }: { readonly timeMs: number }): boolean => hasExpired(timeMs, expireAfterMs, nowMs);
+  const bases = baseBackupsOf(catalog, lineage);
+  if (!backups.some(isOld) && !bases.some(isOld)) return 0n;
+  const firstYoung = bases.find((backup) => !isOld(backup));
+  return firstYoung && BigInt(firstYoung.manifest.revision);
 }
 
 function firstHoleIn(expected: RevisionRange, present: readonly RevisionRange[]): RevisionRange | undefined {

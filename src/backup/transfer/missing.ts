@@ -1,12 +1,16 @@
 /** Finds the backups that a store lacks. */
 import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { lacksFiles } from '../files/copy.ts';
 
+/** Leaves out the backups that the store has archived, or would expire again. */
 export function missingOn(catalog: Catalog, store: string): Backup[] {
-  return catalog.backups.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0);
+  return catalog.backups.filter(
+    (backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0 && !isRetiredOn(catalog, store, backup.id),
+  );
 }
 
 /** Whether the store has a complete, undamaged copy of the backup, including its extra files. */

@@ -4,14 +4,11 @@ import { asError, WardenError } from '../../errors.ts';
 import { FACT_MAX_BYTES } from '../../format/facts.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../../format/object-keys.ts';
 import { MANIFEST_READ_BYTES } from '../../format/manifest.ts';
-import type { Store } from '../../store/types.ts';
+import type { Refusal, Store } from '../../store/types.ts';
 import { checkRemoval, checkReplacement, type RemovalRequest } from './removal-guard.ts';
 
-export interface KeptObject {
+export interface KeptObject extends Refusal {
   readonly key: string;
-  /** When the store will allow the removal, if it reports that. */
-  readonly until: Date | undefined;
-  readonly reason: string;
 }
 
 export interface Removal {
@@ -190,7 +187,10 @@ export async function deleteAll(store: Store, keys: readonly string[], signal: A
   for (const key of keys) {
     const result = await store.delete(key, { signal });
     if (result.outcome === 'deleted') removed.push(key);
-    else if (result.outcome === 'kept') kept.push({ key, until: result.until, reason: result.reason });
+    else if (result.outcome === 'kept') {
+      const { outcome: _, ...refusal } = result;
+      kept.push({ key, ...refusal });
+    }
   }
   return { removed, kept };
 }

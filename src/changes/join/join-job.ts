@@ -33,7 +33,7 @@ export async function joinChanges(
   const options = { directory, identities, recipients: encryption.recipients, ...signing, logger, signal, now: now() };
   const results = await withStores(config, changes.stores, logger, async (stores) => {
     const done: JoinedStore[] = [];
-    for (const store of stores) {
+    for (const store of stores.filter(({ isAppendOnly }) => isAppendOnly !== true)) {
       try {
         const { stay, note } = await deletedObjects(config.stores[store.name]!, context);
         if (stay) continue;

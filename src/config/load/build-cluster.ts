@@ -47,7 +47,8 @@ export function buildCluster(
   checkAuthentication(name, section, endpoints);
   // Commands use all stores for a cluster that has none.
   const retention = withStoreRetention(values.retention, stores.length > 0 ? [...stores, ...skipped] : Object.keys(all), all);
-  if (isBackedUp) checkRetention(retention, section);
+  const usedStores = Object.fromEntries(Object.entries(all).filter(([store]) => stores.includes(store)));
+  if (isBackedUp) checkRetention(retention, usedStores, section);
   else checkWithoutBackups(section);
   const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
   if (values.changes.keepMs === undefined && ineffective !== undefined)

@@ -1,13 +1,14 @@
 /** Combines the retention options of a cluster with those of its stores. */
 import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import type { STORE_LIFECYCLE_OPTIONS } from '../options/store-lifecycle.ts';
 import { RETENTION, STORE_RETENTION_OPTIONS } from '../options/store-retention.ts';
 import { fieldOf, type Values } from '../values.ts';
 import type { Section } from './section.ts';
 
 type RetentionPolicy = Values<typeof CLUSTER_OPTIONS>['retention'];
 
-/** Contains only what the file sets, except that one keep rule disables the others. */
-export interface OwnRetention {
+export interface OwnRetention extends Partial<Values<typeof STORE_LIFECYCLE_OPTIONS>> {
+  /** Contains only what the file sets, except that one keep rule disables the others. */
   readonly retention?: Partial<RetentionPolicy>;
 }
 
@@ -38,13 +39,21 @@ export function withStoreRetention(
 }
 
 /** Warns about the stores that never lose a backup. */
-export function checkRetention({ stores, ...policy }: ClusterRetention, section: Section): void {
+export function checkRetention(
+  { stores, ...policy }: ClusterRetention,
+  used: Readonly<Record<string, OwnRetention>>,
+  section: Section,
+): void {
   const { fileless, warnings } = section.context;
   if (fileless || section.get('backup.schedule') === 'off') return;
   const hasRule = (own: object): boolean => Object.entries(own).some(([field, value]) => field.startsWith('keep') && value !== 0);
   const group = section.entry('retention.keepLast').path.replace(/\.\w+$/, '');
+  const isPrunedByOthers = (name: string): boolean => used[name]?.appendOnly === true || used[name]?.expireAfterMs !== undefined;
+  const names = Object.keys(used);
+  if (names.length > 0 && names.every(isPrunedByOthers)) return;
   if (stores === undefined && !hasRule(policy))
     warnings.push(`${group}: no retention rule is set, so etcd-warden removes no backup and the stores will fill up`);
   for (const [name, own] of Object.entries(stores ?? {}))
-    if (!hasRule(own)) warnings.push(`${group}: no retention rule applies to store ${name}, so it keeps every backup and will fill up`);
+    if (!hasRule(own) && !isPrunedByOthers(name))
+      warnings.push(`${group}: no retention rule applies to store ${name}, so it keeps every backup and will fill up`);
 }

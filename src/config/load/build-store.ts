@@ -4,6 +4,7 @@ import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from '../o
 import { warnAboutTimeZone } from './build-cluster.ts';
 import { buildStoreRetention, type OwnRetention } from './build-retention.ts';
 import type { Section } from './section.ts';
+import { STORE_LIFECYCLE_OPTIONS } from '../options/store-lifecycle.ts';
 
 export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore>, OwnRetention {
   /** Why a daemon job must not touch this store. Set only in the configuration of such a job. */
@@ -16,7 +17,8 @@ export type StoreConfig = LocalStoreConfig | S3StoreConfig | AzureStoreConfig;
 export function buildStore(name: string, type: StoreConfig['type'], section: Section): StoreConfig {
   const store = { local: buildLocalStore, s3: buildS3Store, azure: buildAzureStore }[type](name, section);
   warnAboutTimeZone('retention.timeZone', section);
-  return { ...store, ...buildStoreRetention(section) };
+  const { expireAfterMs, appendOnly } = section.values(STORE_LIFECYCLE_OPTIONS);
+  return { ...store, expireAfterMs, ...(appendOnly && { appendOnly }), ...buildStoreRetention(section) };
 }
 
 function buildLocalStore(name: string, section: Section) {

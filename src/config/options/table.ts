@@ -5,13 +5,14 @@ import { DAEMON_OPTIONS } from './daemon.ts';
 import { WATCHED_OPTIONS } from './watched.ts';
 import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
 import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from './store.ts';
+import { lifecycleOptionsOf } from './store-lifecycle.ts';
 
 export type Scope = 'daemon' | 'cluster' | 'local' | 's3' | 'azure';
 
 export const OPTIONS: Readonly<Record<Scope, readonly Option[]>> = {
   daemon: withSecretFiles([...DAEMON_OPTIONS, ...WATCHED_OPTIONS]),
   cluster: withSecretFiles(CLUSTER_OPTIONS),
-  local: withSecretFiles([...LOCAL_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
-  s3: withSecretFiles([...S3_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
-  azure: withSecretFiles([...AZURE_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
+  local: withSecretFiles([...LOCAL_STORE_OPTIONS, ...lifecycleOptionsOf('local'), ...STORE_RETENTION_OPTIONS]),
+  s3: withSecretFiles([...S3_STORE_OPTIONS, ...lifecycleOptionsOf('s3'), ...STORE_RETENTION_OPTIONS]),
+  azure: withSecretFiles([...AZURE_STORE_OPTIONS, ...lifecycleOptionsOf('azure'), ...STORE_RETENTION_OPTIONS]),
 };

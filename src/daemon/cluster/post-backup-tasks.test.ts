@@ -270,6 +270,21 @@ describe('post-backup tasks', () => {
     expect([count('backup'), count('prune'), count('copy')]).toEqual([3, 3, 1]);
   });
 
+  test.each(['lines', 'changes'])('report a failed removal in the %s of a prune until the next one succeeds', async (field) => {
+    const failed = [{ id: 'x', store: 's3', outcome: 'failed', detail: 'denied' }];
+    const { clock, runner, metric } = await run({
+      answer: ({ kind }) => {
+        if (kind === 'prune') return { lines: [], skipped: [], remarks: [], [field]: failed.splice(0) };
+        return kind === 'backup' ? backupResult() : undefined;
+      },
+    });
+    await clock.advance(MINUTE);
+    expect(runner.status().inventory?.limits).toMatchObject([{ code: 'retention-failed' }]);
+    await clock.advance(HOUR);
+    expect(runner.status().inventory?.limits).toBeUndefined();
+    expect(await metric('etcd_warden_retention_failures_total', 'retention-failed')).toBe(1);
+  });
+
   test('report that nothing was pruned because a store cannot be listed', async () => {
     const { clock, lines, metric } = await run({
       answer: (job) => {

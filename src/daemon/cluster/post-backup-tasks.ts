@@ -4,6 +4,7 @@
  * next run.
  */
 import type { BackupResult } from '../../backup/backup.ts';
+import { failedRemovalsOf } from '../../backup/shortcomings.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/time-window.ts';
@@ -77,6 +78,8 @@ export class PostBackupTasks {
   #sweepDueMs = -Infinity;
   /** Found by a deferred proof, so no manifest records it. */
   #laterDisagreement: StoredBackups['disagreement'];
+  /** What the last prune could not remove. */
+  #failedRemovals: readonly string[] = [];
   /** Backups that no member can confirm anymore. */
   readonly #unprovable = new Set<string>();
   /** Backups that were verified because their index could not be built. */
@@ -240,6 +243,7 @@ export class PostBackupTasks {
     const { clock, logger, leadership } = this.#context;
     const cluster = this.#config.name;
     const isActiveDaemon = isActive(leadership());
+    if (!isActiveDaemon) this.#failedRemovals = [];
     let isListed = this.#inventoryDue && (await this.#takeInventory(FIRST_INVENTORY_GRACE_MS));
     // Only a new backup allows retention to remove old ones. Waiting backups also depend on copies and on free space.
     if (isActiveDaemon && (this.#pruneDue || this.#hasWaitingBackups())) {
@@ -307,7 +311,7 @@ export class PostBackupTasks {
 
   #applyInventory(listed: BackupInventory): void {
     const disagreement = listed.proof.disagreement ?? this.#laterDisagreement;
-    const inventory = { ...listed, proof: { ...listed.proof, disagreement } };
+    const inventory = { ...withFailedRemovals(listed, this.#failedRemovals), proof: { ...listed.proof, disagreement } };
     const isPartial = inventory.stores.some(({ error }) => error !== undefined);
     const stillKnown = (backup: InventoryBackup | undefined): InventoryBackup | undefined => {
       if (this.#isInventoryOutdated) return backup;
@@ -344,6 +348,8 @@ export class PostBackupTasks {
     const result = await this.#run({ kind: 'prune', request: { cluster } });
     if (result === undefined) return;
     recordPrune(metrics, cluster, result.lines);
+    this.#failedRemovals = failedRemovalsOf(result);
+    if (this.#failedRemovals.length > 0) metrics.add('etcd_warden_retention_failures_total', { cluster, code: 'retention-failed' });
     // Until this store can be listed again, the others remove backups only when they are short of space.
     for (const { store, message } of result.skipped) {
       metrics.add('etcd_warden_retention_failures_total', { cluster, code: 'store-unavailable' });
@@ -447,6 +453,11 @@ export class PostBackupTasks {
       if (failed.length > 0) return;
     }
   }
+}
+
+function withFailedRemovals(inventory: BackupInventory, failures: readonly string[]): BackupInventory {
+  if (failures.length === 0) return inventory;
+  return { ...inventory, limits: [...(inventory.limits ?? []), { code: 'retention-failed', message: failures.join('; ') }] };
 }
 
 function withoutLost(backup: InventoryBackup | undefined, { losses = [], stores }: BackupInventory): InventoryBackup | undefined {

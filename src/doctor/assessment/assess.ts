@@ -51,6 +51,8 @@ export function hasCaveat({ findings, backups }: Assessment): boolean {
   // These limits leave the newest backup as it is.
   caveats.delete('backup-unproved');
   caveats.delete('backups-dropped');
+  caveats.delete('lifecycle-conflict');
+  caveats.delete('retention-failed');
   return findings.some(({ code }) => caveats.has(code));
 }
 

@@ -30,7 +30,8 @@ export async function* listBlobs(
       if (!name.startsWith(fullPrefix) || isDirectory || key === '' || compareKeys(key, startAfter) <= 0) continue;
       // A lifecycle rule that archives a blob changes only its tier. A checksum takes less memory than the texts.
       const etag = crc32(`${properties.etag} ${properties.accessTier}`) | 0;
-      found.set(key, { key, size: properties.contentLength ?? 0, modified: properties.lastModified, etag });
+      const tier = properties.accessTier === 'Archive' && { isArchived: true as const };
+      found.set(key, { key, size: properties.contentLength ?? 0, modified: properties.lastModified, etag, ...tier });
     }
     const next = page.continuationToken ?? '';
     if (next === '') break;

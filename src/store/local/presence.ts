@@ -8,6 +8,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/object-keys.ts';
 import { succeeds } from '../../util/waiting.ts';
+import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { StoreNote } from '../types.ts';
 import { walk } from './list.ts';
 import {
@@ -50,6 +51,8 @@ export function startPresence(
   async function evaluateUnknownDirectory(root: string, before: StoreState): Promise<void> {
     const mount = await mountOf(root);
     const found = await findFirstObject(root);
+    // Another job has moved the files away. The known keys stay, so that an unmounted disk is still detected.
+    if (found === undefined && mount === before.mount && (await hasOwnDirectories(root, before))) return;
     const isMountedOver = isBelow(mount, before.mount);
     const hidden = isMountedOver ? before.manifests.filter(isManifest) : [];
     const covered = hidden.length === 0 ? before.covered : [...before.covered, { mount: before.mount, manifests: hidden }];
@@ -173,6 +176,14 @@ async function buildRecoveryHint(root: string, path: string, mountOf: (directory
   const mount = await mountOf(root);
   const bindPath = join('/mnt', basename(mount), relative(mount, root));
   return `to read them: ${command('mount', '--bind', dirname(mount), '/mnt')}; then copy them: ${command('etcd-warden', 'copy', '--missing', '--from', bindPath, '--to', path)}`;
+}
+
+/** An empty mount point or a new disk lacks the directories that a backup creates. */
+async function hasOwnDirectories(root: string, { manifests, disks }: StoreState): Promise<boolean> {
+  const cluster = clusterOf(manifests.at(-1)!);
+  // A cluster with its own disk has its temporary directory there.
+  const temporary = disks.includes(cluster) ? join(cluster, TEMPORARY_DIRECTORY) : TEMPORARY_DIRECTORY;
+  return (await objectExists(root, cluster)) && (await objectExists(root, temporary));
 }
 
 async function objectExists(root: string, key: string): Promise<boolean> {

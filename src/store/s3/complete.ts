@@ -31,7 +31,7 @@ export async function completeUpload(bucket: Bucket, { key, id, parts }: Upload,
         signal,
         uses: { conditional: true },
         deadlineMs: COMPLETE_TIMEOUT_FACTOR * bucket.requestTimeoutMs,
-        expects: ['changed', 'no-parts', 'missing'],
+        expects: ['changed', 'immutable', 'no-parts', 'missing'],
       },
     );
   await createObject({ location: bucket.location, key, find: (options) => findObject(bucket, sent, options), call }, signal);

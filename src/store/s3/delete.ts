@@ -9,7 +9,10 @@ import { CallFault } from '../calls.ts';
 import { headObject } from './head.ts';
 import type { Locks } from './locks.ts';
 
-const LOCKED = /\b(?:WORM|lock(?:ed)?|retention|legal hold)\b/i;
+/** Most services have no error code for a lock. Google Cloud Storage also has temporary and event-based holds. */
+const LOCKED = /\b(?:WORM|lock(?:ed)?|retention|immutable|(?:legal|temporary|event-based) hold)\b/i;
+/** A denial names the user and the bucket, which may be called `etcd-lock`. */
+const RESOURCE_NAMES = /\S*(?:arn:|[/@])\S*/g;
 
 /**
  * Deletes an object unless it is locked. In a versioned bucket, deleting a locked object would succeed: it would hide
@@ -21,17 +24,17 @@ export async function deleteObject(bucket: Bucket, locks: Locks, key: string, op
   const { lock } = head;
   if (lock !== undefined && (lock.until === undefined || lock.until.getTime() > Date.now())) return { outcome: 'kept', ...lock };
   const hidden = lock === undefined ? await locks.hidden(head, options.signal) : undefined;
-  if (hidden !== undefined) return { outcome: 'kept', until: undefined, reason: hidden };
+  if (hidden !== undefined) return { outcome: 'kept', ...hidden };
   try {
     await remove(bucket, key, options.signal);
     return { outcome: 'deleted' };
   } catch (error) {
     if (!(error instanceof CallFault)) throw error;
-    const { fault, code, message } = error.diagnosis;
+    const { fault, message } = error.diagnosis;
     if (fault === 'missing') return { outcome: 'absent' };
-    // AWS and VersityGW return AccessDenied. MinIO returns InvalidRequest: "Object is WORM protected and cannot be overwritten".
-    if (code === 'AccessDenied' || LOCKED.test(message))
-      return { outcome: 'kept', until: lock?.until, reason: `the store rejects the deletion: ${message}` };
+    const isLocked = fault === 'immutable' || LOCKED.test(message.replaceAll(RESOURCE_NAMES, ''));
+    if (isLocked) return { outcome: 'kept', until: lock?.until, reason: `the store rejects the deletion: ${message}` };
+    if (fault === 'denied') return { outcome: 'kept', until: undefined, reason: `s3:DeleteObject was denied: ${message}`, isDenied: true };
     throw bucket.errorOf(error.diagnosis, `DELETE of ${key}`, 1, error.cause);
   }
 }
@@ -45,6 +48,6 @@ async function remove(bucket: Bucket, key: string, signal: AbortSignal): Promise
   const input = bucket.object(key);
   await bucket.call(`DELETE of ${key}`, (send) => send(new DeleteObjectCommand(input)), {
     signal,
-    expects: ['missing', 'denied', 'permanent'],
+    expects: ['missing', 'denied', 'immutable', 'permanent'],
   });
 }

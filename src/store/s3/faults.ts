@@ -24,6 +24,9 @@ const BY_CODE: Readonly<Record<string, Fault>> = {
   RequestTimeTooSkewed: 'clock',
   RequestInTheFuture: 'clock',
   InvalidObjectState: 'frozen',
+  // The locks of Alibaba OSS and Cloudflare R2. Their status is 409, which otherwise calls for a retry.
+  FileImmutable: 'immutable',
+  ObjectLockedByBucketPolicy: 'immutable',
   NotImplemented: 'unsupported',
   // The body was corrupted in transit. The retry sends it again.
   BadDigest: 'transient',

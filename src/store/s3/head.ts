@@ -13,6 +13,8 @@ export interface Head extends ObjectInfo {
   readonly crc32: string | undefined;
   /** For a multipart object, the CRC32 of the CRC32s of its parts. */
   readonly composite: string | undefined;
+  /** When a lifecycle rule will remove the object. */
+  readonly expiresMs?: number | undefined;
   readonly lock: { readonly until: Date | undefined; readonly reason: string } | undefined;
 }
 
@@ -41,6 +43,7 @@ export async function headObject(bucket: Bucket, key: string, { signal }: CallOp
       modified: head.LastModified ?? new Date(0),
       crc32: isComposite ? undefined : checksum,
       composite: isComposite ? checksum : undefined,
+      expiresMs: expiryDateOf(head.Expiration),
       lock:
         head.ObjectLockLegalHoldStatus === 'ON'
           ? { until: undefined, reason: 'legal hold' }
@@ -114,4 +117,10 @@ function crcOf(base64: string | undefined): string | undefined {
   // A composite checksum ends with "-<number of parts>".
   const bytes = Buffer.from(base64?.replace(/-\d+$/, '') ?? '', 'base64');
   return bytes.length === 4 ? bytes.toString('hex') : undefined;
+}
+
+/** Parses the header x-amz-expiration. */
+function expiryDateOf(header = ''): number | undefined {
+  const timeMs = Date.parse(/expiry-date="([^"]+)"/.exec(header)?.[1] ?? '');
+  return Number.isNaN(timeMs) ? undefined : timeMs;
 }

@@ -10,14 +10,13 @@ import {
   GetObjectRetentionCommand,
   type ObjectLockConfiguration,
 } from '@aws-sdk/client-s3';
-import type { ObjectInfo, StoreNote } from '../types.ts';
+import type { ObjectInfo, Refusal, StoreNote } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { CallFault } from '../calls.ts';
-import type { Attempt } from './calls.ts';
+import { querySetting } from './query-setting.ts';
 
 export interface Locks {
   /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
-  hidden(object: ObjectInfo, signal: AbortSignal): Promise<string | undefined>;
+  hidden(object: ObjectInfo, signal: AbortSignal): Promise<Refusal | undefined>;
   readonly notes: readonly StoreNote[];
 }
 
@@ -42,9 +41,6 @@ export function defaultRetentionMs(configuration: ObjectLockConfiguration | unde
   return (days + 365 * years) * 86_400_000;
 }
 
-/** `unknown` means that the service does not support the request or has no such configuration. */
-type QueryResult<T> = T | 'denied' | 'unknown';
-
 export function openLocks(bucket: Bucket): Locks {
   const { Bucket } = bucket;
   const notes: StoreNote[] = [];
@@ -57,23 +53,8 @@ export function openLocks(bucket: Bucket): Locks {
     notes.push({ code, message: `${bucket.location}: ${message}` });
   }
 
-  async function query<T extends object>(subject: string, attempt: Attempt<T>, signal: AbortSignal): Promise<QueryResult<T>> {
-    const what = `request for ${subject}`;
-    try {
-      const expects = ['denied', 'missing', 'unsupported', 'permanent', 'no-container', 'transient'] as const;
-      return await bucket.call(what, attempt, { signal, expects });
-    } catch (error) {
-      if (!(error instanceof CallFault)) throw error;
-      const { fault, status = 0 } = error.diagnosis;
-      if (fault === 'denied') return 'denied';
-      // A success status with an invalid body comes from a server that does not support the request.
-      if (fault !== 'transient' || (status >= 200 && status < 300)) return 'unknown';
-    }
-    return bucket.call(what, attempt, { signal });
-  }
-
   async function probeBucket(signal: AbortSignal): Promise<void> {
-    const lock = await query('Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
+    const lock = await querySetting(bucket, 'Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
     hasObjectLock = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
     if (typeof lock === 'object') defaultMs = defaultRetentionMs(lock.ObjectLockConfiguration);
     if (lock === 'denied') {
@@ -82,9 +63,14 @@ export function openLocks(bucket: Bucket): Locks {
         `etcd-warden has no permission to check whether the bucket has Object Lock, so a deletion may hide locked backups: allow s3:GetBucketObjectLockConfiguration, ${LOCK_PERMISSIONS}`,
       );
     }
-    const versions = await query('versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
+    const versions = await querySetting(bucket, 'versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
     if (typeof versions !== 'object' || versions.Status !== 'Enabled') return;
-    const rules = await query('lifecycle rules', (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal);
+    const rules = await querySetting(
+      bucket,
+      'lifecycle rules',
+      (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })),
+      signal,
+    );
     if (typeof rules === 'object' && rules.Rules?.some((rule) => rule.NoncurrentVersionExpiration !== undefined) === true) return;
     addNote(
       'old-versions-stay',
@@ -100,13 +86,18 @@ export function openLocks(bucket: Bucket): Locks {
         throw error;
       }));
       const until = new Date(modified.getTime() + defaultMs);
-      if (defaultMs > 0 && until.getTime() > Date.now()) return `the default retention of the bucket lasts until ${until.toISOString()}`;
+      if (defaultMs > 0 && until.getTime() > Date.now())
+        return { until: undefined, reason: `the default retention of the bucket lasts until ${until.toISOString()}` };
       if (!hasObjectLock || headShowsLocks) return undefined;
       const input = bucket.object(key);
-      const retention = await query('retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
-      const hold = await query('a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
+      const retention = await querySetting(bucket, 'retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
+      const hold = await querySetting(bucket, 'a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
       if (retention === 'denied' || hold === 'denied')
-        return `the bucket has Object Lock, but etcd-warden has no permission to check whether this object is locked: allow ${LOCK_PERMISSIONS}`;
+        return {
+          until: undefined,
+          isDenied: true,
+          reason: `the bucket has Object Lock, but etcd-warden has no permission to check whether this object is locked: allow ${LOCK_PERMISSIONS}`,
+        };
       headShowsLocks = true;
       return undefined;
     },

@@ -33,7 +33,7 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
         {
           signal: options.signal,
           deadlineMs: bucket.deadlineFor(body.length),
-          expects: ['changed'],
+          expects: ['changed', 'immutable'],
           uses: { conditional: true, checksum: true, body: true },
         },
       ),

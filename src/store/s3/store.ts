@@ -5,6 +5,7 @@ import type { Store } from '../types.ts';
 import { openBucket } from './bucket.ts';
 import { deleteObject } from './delete.ts';
 import { headObject } from './head.ts';
+import { openLifecycle } from './lifecycle.ts';
 import { listObjects } from './list.ts';
 import { openLocks } from './locks.ts';
 import { uploadFile } from './multipart.ts';
@@ -28,6 +29,7 @@ export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Log
     spoolDirectory: undefined,
     remarks: locks.notes,
     versions: openVersions(bucket),
+    readExpiry: openLifecycle(bucket),
     check: (_neededBytes, { signal }) => bucket.probe(signal),
     put: (key, body, options) => putObject(bucket, key, body, false, options),
     upload: (key, source, options) =>

@@ -92,7 +92,19 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'a store has lost backups or changes that retention keeps',
     why: 'They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.',
-    act: 'Check the lifecycle rules and the access log of the bucket, or the disk and its cleanup jobs. The finding clears 6 hours after the last loss: docs/detection.md.',
+    act: 'Set `expireAfter` for the store if a lifecycle rule or a job removes backups by design. Otherwise check the access log of the bucket, or the disk. The finding clears 6 hours after the last loss: docs/detection.md.',
+  },
+  'lifecycle-conflict': {
+    verdict: 'warn',
+    title: 'the lifecycle rules of a store conflict with retention',
+    why: 'A store expires and archives objects by their age, regardless of retention rules, holds and the change log.',
+    act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/stores.md.',
+  },
+  'retention-failed': {
+    verdict: 'warn',
+    title: 'old backups or changes could not be removed',
+    why: 'The store grows until it is full.',
+    act: 'Fix the reported cause. If this host must not delete, set `appendOnly: true` for the store. The daemon retries after the next backup.',
   },
   'backups-dropped': {
     verdict: 'warn',

@@ -72,6 +72,8 @@ export type FaultAction =
       readonly message?: string;
       readonly headers?: Record<string, string>;
       readonly after?: boolean;
+      /** Replaces the error document. */
+      readonly body?: string;
     }
   /** Status 200 with an Error document, as S3 sends when a failure occurs after the status was sent. */
   | { readonly errorBody200: string }
@@ -159,7 +161,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
       request.resume();
     } else if (typeof fault === 'object' && 'status' in fault && fault.after !== true) {
       await drain(request);
-      respond(response, fault.status, errorDocument(fault.code, fault.message), fault.headers);
+      respond(response, fault.status, fault.body ?? errorDocument(fault.code, fault.message), fault.headers);
     } else if (typeof fault === 'object' && 'errorBody200' in fault) {
       await drain(request);
       respond(response, 200, errorDocument(fault.errorBody200));

@@ -18,6 +18,9 @@ export const definition = defineCommand({
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const reason = invocation.options.reason ?? '';
       const outcomes = await holdBackup(stores, backup, reason, factContext(invocation, backup.cluster));
-      return factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
+      const { holdWarningOf } = await import('../../../catalog/lifecycle/conflicts.ts');
+      const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
+      const result = factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
+      return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
     }),
 });

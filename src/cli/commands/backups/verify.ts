@@ -13,6 +13,7 @@ import { type Column, table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
+import { isArchivedOn } from '../../../catalog/lifecycle/retired.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
 type Level = (typeof LEVELS)[number];
@@ -139,11 +140,12 @@ function selectBackups(catalog: Catalog, store: Store, reference: string | undef
 /** Finds unusable manifests among the requested backups, so that a damaged or modified backup does not go unnoticed. */
 function unusableManifestsOn(
   { name }: Store,
-  { backups, oddities }: Catalog,
+  catalog: Catalog,
   checked: readonly Backup[],
   reference: string | undefined,
   all: boolean,
 ): Anomaly[] {
+  const { backups, oddities } = catalog;
   const isWanted = (id: string): boolean => {
     if (all) return true;
     if (reference === undefined || reference === 'latest') return checked.every((backup) => backup.id < id);
@@ -152,6 +154,7 @@ function unusableManifestsOn(
   return oddities.filter(({ store, key, kind }) => {
     const id = idOfManifest(key);
     if (store !== name || id === undefined || !isWanted(id)) return false;
+    if (all && isArchivedOn(catalog, name, id)) return false;
     const backup = backups.find((each) => each.id === id);
     if (backup?.copies.some((copy) => copy.store === name && copy.manifest === 'present') === true) return false;
     // Without any signed manifest, the backup is ignored, and `list` reports it.

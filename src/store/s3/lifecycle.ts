@@ -1,0 +1,54 @@
+/** Finds out when the lifecycle rules of a bucket remove our objects. */
+import { GetBucketLifecycleConfigurationCommand, type LifecycleRule } from '@aws-sdk/client-s3';
+import type { CallOptions, Expiry, SampleObject } from '../types.ts';
+import type { Bucket } from './bucket.ts';
+import { headObject } from './head.ts';
+import { querySetting } from './query-setting.ts';
+
+const DAY_MS = 86_400_000;
+
+export function openLifecycle(bucket: Bucket): (samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry> {
+  let rules: Awaited<ReturnType<typeof fetchRules>> | undefined;
+  return async (samples, options) => {
+    rules ??= await fetchRules(bucket, options);
+    if (rules === 'denied') return fetchAnnouncedExpiry(bucket, samples, options);
+    return expiryOf(
+      rules,
+      samples.map((sample) => ({ ...sample, key: bucket.prefix + sample.key })),
+    );
+  };
+}
+
+async function fetchRules(bucket: Bucket, { signal }: CallOptions): Promise<readonly LifecycleRule[] | 'denied'> {
+  const command = new GetBucketLifecycleConfigurationCommand({ Bucket: bucket.Bucket });
+  const response = await querySetting(bucket, 'lifecycle rules', (send) => send(command), signal);
+  if (response === 'denied') return response;
+  return response === 'unknown' ? [] : (response.Rules ?? []);
+}
+
+/** Whoever may read an object also gets its expiry date. */
+async function fetchAnnouncedExpiry(bucket: Bucket, samples: readonly SampleObject[], options: CallOptions): Promise<Expiry> {
+  const object = samples.find(({ size }) => size !== undefined);
+  const head = object && (await headObject(bucket, object.key, options));
+  if (head?.expiresMs === undefined) return {};
+  // S3 rounds the date up to the next midnight UTC, so an object from midnight gains a whole day.
+  const days = Math.ceil((head.expiresMs - head.modified.getTime()) / DAY_MS) - 1;
+  return { afterMs: Math.max(days, 1) * DAY_MS };
+}
+
+/** @param samples with their full keys */
+export function expiryOf(rules: readonly LifecycleRule[], samples: readonly SampleObject[]): Expiry {
+  const actions = rules.filter((rule) => samples.some((sample) => appliesTo(rule, sample))).flatMap((rule) => rule.Expiration ?? []);
+  const ages = actions.flatMap(({ Days = 0 }) => (Days > 0 ? Days * DAY_MS : []));
+  const dates = actions.flatMap((action) => action.Date?.getTime() ?? []);
+  return { ...(ages.length > 0 && { afterMs: Math.min(...ages) }), ...(dates.length > 0 && { dateMs: Math.min(...dates) }) };
+}
+
+function appliesTo(rule: LifecycleRule, { key, size }: SampleObject): boolean {
+  const filter = { ...rule.Filter, ...rule.Filter?.And };
+  // Our objects have no tags.
+  const needsTag = filter.Tag !== undefined || (filter.Tags ?? []).length > 0;
+  if (rule.Status !== 'Enabled' || needsTag) return false;
+  if (!key.startsWith(filter.Prefix ?? rule.Prefix ?? '')) return false;
+  return size === undefined || (size > (filter.ObjectSizeGreaterThan ?? 0) && size < (filter.ObjectSizeLessThan ?? Infinity));
+}
