@@ -163,7 +163,7 @@ describe('restore --plan', () => {
     expect(refused).toMatchObject({
       code: 14,
       errLines: expect.stringContaining(
-        `note: this restore is also refused because of another problem: the data directory ${directory} is not empty`,
+        `note: this restore is also refused because of another problem: ${directory} is not an etcd data directory`,
       ),
     });
     expect(refused.errLines).toContain('error: 20261120T09');
