@@ -24,6 +24,8 @@ export interface SentObject {
   readonly crc32: string;
   /** Like {@link Head.composite}. Undefined for a single-part object, or one without a CRC32. */
   readonly composite?: string | undefined;
+  /** The service has confirmed a checksum of the body, or of every part, during the upload. */
+  readonly hasReceipt?: boolean;
 }
 
 /** Undefined when the object does not exist. */
@@ -89,12 +91,15 @@ export async function confirmObject(bucket: Bucket, sent: SentObject, options: C
 }
 
 /** Returns undefined if the store has a different object, or none. */
-export function storedAs({ key, size, crc32, composite }: SentObject, head: Head | undefined): StoredObject | undefined {
+export function storedAs(
+  { key, size, crc32, composite, hasReceipt = false }: SentObject,
+  head: Head | undefined,
+): StoredObject | undefined {
   if (head === undefined || head.size !== size) return undefined;
   const found = head.crc32 ?? (composite === undefined ? undefined : head.composite);
   // Some services return the composite checksum without marking it.
   if (found !== undefined && found !== composite && found !== crc32) return undefined;
-  return { key, size, crc32, confirmed: found === undefined ? 'size' : 'checksum' };
+  return { key, size, crc32, confirmed: found !== undefined || hasReceipt ? 'checksum' : 'size' };
 }
 
 /** @param parts the part checksums in base64, as S3 returns them */

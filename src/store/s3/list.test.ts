@@ -4,7 +4,7 @@ import { listObjects } from './list.ts';
 import type { Service } from './service-features.ts';
 
 const { signal } = new AbortController();
-const SERVICE: Service = { conditional: true, checksum: 'crc32', unsigned: true, pathStyle: true, learn: () => false };
+const SERVICE: Service = { conditional: true, checksum: 'crc32', receipt: 'etag', unsigned: true, pathStyle: true, learn: () => false };
 
 interface Page {
   readonly keys: readonly string[];

@@ -7,7 +7,7 @@ import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { completeUpload, type Upload } from './complete.ts';
 import { compositeOf, refuseExisting } from './head.ts';
-import { checksumOf, confirmOrRemove, putObject, type BodyChecksum } from './put.ts';
+import { checksumOf, confirmOrRemove, isReceiptFor, putObject, type BodyChecksum } from './put.ts';
 import { abandonUploads } from './sweep.ts';
 
 export async function uploadFile(bucket: Bucket, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
@@ -20,12 +20,15 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
       const upload = await create(bucket, key, !alwaysReadable, signal);
       crashPoint('after-create');
       try {
+        let hasReceipt = true;
         await sendAll(async (number, bytes, inner) => {
-          upload.parts[number - 1] = await sendPart(bucket, upload, number, bytes, inner);
+          const result = await sendPart(bucket, upload, number, bytes, inner);
+          upload.parts[number - 1] = result.part;
+          hasReceipt &&= result.hasReceipt;
         });
         const checksums = upload.parts.flatMap(({ ChecksumCRC32 }) => ChecksumCRC32 ?? []);
         const composite = checksums.length === upload.parts.length ? compositeOf(checksums) : undefined;
-        const sent = { key, size: spool.length, crc32: spool.crc32, composite };
+        const sent = { key, size: spool.length, crc32: spool.crc32, composite, hasReceipt };
         crashPoint('before-complete');
         await completeUpload(bucket, upload, sent, signal);
         crashPoint('after-complete');
@@ -62,14 +65,20 @@ async function create(bucket: Bucket, key: string, isData: boolean, signal: Abor
   return { key, id, parts: [] };
 }
 
-async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, bytes: Buffer, signal: AbortSignal): Promise<CompletedPart> {
+interface SentPart {
+  readonly part: CompletedPart;
+  readonly hasReceipt: boolean;
+}
+
+async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, bytes: Buffer, signal: AbortSignal): Promise<SentPart> {
   const input = { ...bucket.toUse(key), UploadId: id, PartNumber: number, Body: bytes, ContentLength: bytes.length };
   let checksum: BodyChecksum | undefined;
-  const { ETag } = await bucket.call(
+  const { ETag, hasReceipt } = await bucket.call(
     `part ${number} of ${key}`,
-    (send, service) => {
+    async (send, service) => {
       checksum = checksumOf(bytes, service);
-      return send(new UploadPartCommand({ ...input, ...checksum }));
+      const response = await send(new UploadPartCommand({ ...input, ...checksum }));
+      return { ETag: response.ETag, hasReceipt: isReceiptFor(bytes, response, service) };
     },
     {
       signal,
@@ -79,5 +88,6 @@ async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, byt
   );
   if (ETag === undefined)
     throw new WardenError('store-misbehaves', `${bucket.location}: the response to part ${number} of ${key} has no ETag`);
-  return { PartNumber: number, ETag, ...(checksum !== undefined && 'ChecksumCRC32' in checksum ? checksum : {}) };
+  const part = { PartNumber: number, ETag, ...(checksum !== undefined && 'ChecksumCRC32' in checksum ? checksum : {}) };
+  return { part, hasReceipt };
 }

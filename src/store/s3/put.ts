@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { PutObjectCommand } from '@aws-sdk/client-s3';
+import { PutObjectCommand, type PutObjectOutput } from '@aws-sdk/client-s3';
 import { crc32 } from 'node:zlib';
 import { WardenError } from '../../errors.ts';
 import { createObject, type Creation } from '../create.ts';
@@ -18,6 +18,7 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
   const { location } = bucket;
   const sent = { key, size: body.length, crc32: crcHex(crc32(body)) };
   const input = { ...bucket.toCreate(key, isData), Body: body, ContentLength: body.length };
+  let hasReceipt = false;
   const creation: Creation = {
     location,
     key,
@@ -28,7 +29,8 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
         async (send, service, signal) => {
           if (await isDone(signal, rejectsOverwrites(service))) return;
           const condition = service.conditional ? { IfNoneMatch: '*' } : {};
-          await send(new PutObjectCommand({ ...input, ...checksumOf(body, service), ...condition }));
+          const response = await send(new PutObjectCommand({ ...input, ...checksumOf(body, service), ...condition }));
+          hasReceipt = isReceiptFor(body, response, service);
         },
         {
           signal: options.signal,
@@ -39,7 +41,7 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
       ),
   };
   await createObject(creation, options.signal);
-  return confirmOrRemove(bucket, sent, options);
+  return confirmOrRemove(bucket, { ...sent, hasReceipt }, options);
 }
 
 /**
@@ -61,4 +63,12 @@ export type BodyChecksum = { readonly ChecksumCRC32: string } | { readonly Conte
 /** The service uses this checksum to verify the body. Buckets with default retention reject a body without a checksum. */
 export function checksumOf(body: Buffer, { checksum }: Service): BodyChecksum {
   return checksum === 'crc32' ? { ChecksumCRC32: toBase64(crc32(body)) } : { ContentMD5: createHash('md5').update(body).digest('base64') };
+}
+
+/** Whether the response to an upload shows that the service has received exactly this body. */
+export function isReceiptFor(body: Buffer, response: Pick<PutObjectOutput, 'ETag' | 'ChecksumCRC32'>, { receipt }: Service): boolean {
+  if (receipt !== 'etag') return receipt === 'success';
+  if (response.ChecksumCRC32 !== undefined) return response.ChecksumCRC32 === toBase64(crc32(body));
+  // A different ETag is no error: with server-side encryption, it is not an MD5.
+  return response.ETag?.replaceAll('"', '').toLowerCase() === createHash('md5').update(body).digest('hex');
 }

@@ -31,6 +31,13 @@ describe('the features of a service', () => {
     expect(serviceOf(config(), endpoint)).toMatchObject(traits);
   });
 
+  test.each(['storage.googleapis.com', 'oss-cn-shanghai.aliyuncs.com', 'cos.ap-beijing.myqcloud.com', 'obs.cn-north-4.myhuaweicloud.com'])(
+    '%s gets Content-MD5, which confirms the upload',
+    (host) => {
+      expect(serviceOf(config(), `https://${host}`)).toMatchObject({ checksum: 'md5', receipt: 'success' });
+    },
+  );
+
   test('each rejection reveals one missing feature', () => {
     const service = serviceOf(config(), 'https://s3.example.org');
     const put = { conditional: true, checksum: true, body: true };

@@ -15,6 +15,11 @@ export interface Service {
   mayIgnoreCondition?: boolean;
   /** How the service checks a received body. */
   readonly checksum: 'crc32' | 'md5';
+  /**
+   * What confirms an upload without a CRC32. `success`: the service is known to check Content-MD5. `etag`: an ETag that
+   * is the MD5 of the body. `nothing`: the caller reads the object back.
+   */
+  readonly receipt: 'success' | 'etag' | 'nothing';
   /** Over TLS, accepts bodies whose SHA-256 is not part of the signature. */
   readonly unsigned: boolean;
   /** The bucket is in the path instead of the host name. */
@@ -35,16 +40,19 @@ export interface Features {
   readonly body?: boolean;
 }
 
-type Traits = Partial<Pick<Service, 'conditional' | 'checksum' | 'unsigned' | 'pathStyle'>>;
+type Traits = Partial<Pick<Service, 'conditional' | 'checksum' | 'receipt' | 'unsigned' | 'pathStyle'>>;
+
+/** These services return no CRC32. */
+const CHECKS_MD5: Traits = { checksum: 'md5', receipt: 'success' };
 
 /** Known services by host name suffix. docs/stores.md lists the sources. */
 const KNOWN: Readonly<Record<string, Traits>> = {
-  'storage.googleapis.com': { conditional: false },
+  'storage.googleapis.com': { ...CHECKS_MD5, conditional: false },
   'backblazeb2.com': { conditional: false },
-  'aliyuncs.com': { conditional: false, pathStyle: false },
-  'myqcloud.com': { pathStyle: false },
+  'aliyuncs.com': { ...CHECKS_MD5, conditional: false, pathStyle: false },
+  'myqcloud.com': { ...CHECKS_MD5, pathStyle: false },
   'volces.com': { pathStyle: false },
-  'myhuaweicloud.com': { pathStyle: false },
+  'myhuaweicloud.com': { ...CHECKS_MD5, pathStyle: false },
   'tigris.dev': { unsigned: false },
   't3.storage.dev': { unsigned: false },
 };
@@ -54,13 +62,15 @@ export const WRONG_STYLE =
   /^(?:SecondLevelDomainForbidden|PathStyleDomainForbidden|InvalidPathAccess|VirtualHostDomainRequired)$|virtual[- ]?(?:host|styled)|third level domain/i;
 
 /** @param endpoint undefined for AWS */
-export function serviceOf({ checksum, pathStyle }: S3StoreConfig, endpoint: string | undefined): Service {
+export function serviceOf({ checksum, pathStyle, storageClass }: S3StoreConfig, endpoint: string | undefined): Service {
   const host = endpoint === undefined ? '' : (URL.parse(endpoint)?.hostname ?? '');
   const known = Object.entries(KNOWN).find(([end]) => host === end || host.endsWith(`.${end}`))?.[1];
   const service: Service = {
     // `none` is for servers that fail on new headers.
     conditional: checksum !== 'none',
     checksum: checksum === 'none' ? 'md5' : 'crc32',
+    // Such a server gets the stricter check, unless the storage class may forbid or bill the read.
+    receipt: checksum === 'none' && storageClass === undefined ? 'nothing' : 'etag',
     unsigned: true,
     pathStyle,
     ...known,

@@ -440,6 +440,21 @@ describe('listing', () => {
 });
 
 describe('older servers', () => {
+  test.each([
+    ['an ETag that is the MD5', 'checksum', {}],
+    ['an opaque ETag', 'size', { etag: '"0123"' }],
+  ])('without a CRC32, %s confirms the %s', async (_, confirmed, headers) => {
+    const action = { responseHeaders: { 'x-amz-checksum-crc32': undefined, ...headers } };
+    for (const verb of ['PutObject', 'Head'] as const) proxy.fail({ verb, times: Infinity, action });
+    expect(await store.put(newKey(), small, { signal })).toMatchObject({ confirmed });
+  });
+
+  test('without a CRC32, the ETags of the parts confirm a large object, so it needs no download', async () => {
+    const action = { responseHeaders: { 'x-amz-checksum-crc32': undefined } };
+    for (const verb of ['UploadPart', 'Head'] as const) proxy.fail({ verb, times: Infinity, action });
+    expect(await upload(newKey())).toMatchObject({ confirmed: 'checksum' });
+  });
+
   test('a server that rejects checksums causes a hint with the option that helps', async () => {
     proxy.fail({ verb: 'PutObject', times: 9, action: { status: 501, code: 'NotImplemented' } });
     await expect(store.put(newKey(), small, { signal })).rejects.toMatchObject({ hint: expect.stringContaining('checksum: none') });

@@ -87,6 +87,8 @@ export type FaultAction =
   | 'stall-after'
   /** Limits both directions to this many bytes per second. */
   | { readonly drip: number }
+  /** Replaces headers of the server's response. */
+  | { readonly responseHeaders: Record<string, string | undefined> }
   /** Delays the request. */
   | { readonly delayMs: number }
   /** Resets the connection after this many body bytes. */
@@ -208,7 +210,8 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     } else if (verb === 'List') {
       await forwardPage(reply, response, fault);
     } else {
-      await forwardBody(reply, response, uploading ? undefined : fault, request);
+      const isForResponse = !uploading || (typeof fault === 'object' && 'responseHeaders' in fault);
+      await forwardBody(reply, response, isForResponse ? fault : undefined, request);
     }
   }
 
@@ -228,6 +231,11 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     request: IncomingMessage,
   ): Promise<void> {
     const headers = { ...reply.headers };
+    const replaced = typeof fault === 'object' && 'responseHeaders' in fault ? fault.responseHeaders : {};
+    for (const [name, value] of Object.entries(replaced)) {
+      if (value === undefined) delete headers[name];
+      else headers[name] = value;
+    }
     const length = Number(headers['content-length'] ?? 0);
     if (typeof fault === 'object' && 'shortBody' in fault) headers['content-length'] = String(Math.min(length, fault.shortBody));
     response.writeHead(reply.statusCode ?? 200, headers);
