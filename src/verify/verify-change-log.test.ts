@@ -224,3 +224,11 @@ describe('copying segments', () => {
     expect(await it.copyTo(it.bucket)).toMatchObject({ segments: 1 });
   });
 });
+
+test('the daily verification skips the segments that only a lock keeps', async () => {
+  const { backUp, stores, verify } = await recorded();
+  for (const compactRevision of ['101', '102']) backUp(1, stores, { compactRevision });
+  for (let count = 0; count < 4; count++) backUp(8, stores, { revision: '102', compactRevision: '102', marks: [] });
+  expect((await verify(false)).map(({ segments }) => segments)).toEqual([1, 1]);
+  expect((await verify(true)).map(({ segments }) => segments)).toEqual([3, 3]);
+});

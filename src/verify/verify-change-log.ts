@@ -4,7 +4,7 @@ import { inParallel } from '../catalog/small-objects.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges } from '../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../changes/pending-segments.ts';
-import { neededBackups } from '../changes/retention.ts';
+import { neededBackups, obsoleteSegments } from '../changes/retention.ts';
 import { coverage, isCovered, type RevisionRange, type Segment } from '../changes/segments/segments.ts';
 import { lostSegments, type StoredSegment } from '../changes/segments/stored-segments.ts';
 import type { JobContext } from '../context.ts';
@@ -20,7 +20,10 @@ export interface ChangeLogRequest {
   readonly identities: readonly string[] | undefined;
   /** The copies that the caller has just verified. They are not read again. */
   readonly verified: readonly Pick<VerifyLine, 'id' | 'store' | 'outcome'>[];
-  /** Whether to read and report the damage that a listing already shows. The daemon has that from its inventory. */
+  /**
+   * Whether to read everything, and report the damage that a listing already shows. The daemon has that from its
+   * inventory, and also skips the segments that no point in the recovery window needs.
+   */
   readonly includesKnownDamage: boolean;
 }
 
@@ -62,7 +65,7 @@ async function verifyStore(store: Store, listing: Listing, request: ChangeLogReq
   const isHere = ({ stores }: StoredSegment): boolean => stores.includes(store.name);
   const usable = changes.segments.filter(isHere);
   const marked = lostSegments({ segments: usable, damaged: changes.damaged?.filter(isHere) ?? [] });
-  const segments = includesKnownDamage ? [...marked, ...usable] : usable;
+  const segments = includesKnownDamage ? [...marked, ...usable] : withoutObsolete(usable, listing, context.now().getTime());
 
   const identities = level === 'stored' ? undefined : request.identities;
   const checked = await verifySegments(segments, store, { identities, trust: catalog.trust }, context);
@@ -73,6 +76,13 @@ async function verifyStore(store: Store, listing: Listing, request: ChangeLogReq
   const pending = pendingSegmentsFor(catalog, changes, store.name, context.now().getTime());
   const lacking = pending.filter(({ key }) => !marked.some((segment) => segment.key === key)).length;
   return changeLogLineOf({ ...facts, hole: holeAfterNewestBackup(catalog, segments), lacking });
+}
+
+/** A locked or append-only store keeps segments for months after the recovery window has left them. */
+function withoutObsolete(segments: readonly StoredSegment[], { catalog, changes }: Listing, nowMs: number): StoredSegment[] {
+  const backupStores = new Set(catalog.backups.flatMap(({ copies }) => copies.map(({ store }) => store)));
+  const obsolete = new Set(obsoleteSegments(catalog, [...backupStores], changes, nowMs));
+  return segments.filter((segment) => !obsolete.has(segment));
 }
 
 async function verifySegments(
