@@ -54,13 +54,15 @@ export interface PruneOptions {
    * have added since are not touched.
    */
   readonly catalog?: Catalog | undefined;
+  /** A backup that is being copied to slow stores. Its removal would cancel the copy. */
+  readonly copying?: { readonly id: string; readonly to: readonly string[] } | undefined;
 }
 
 export async function pruneCluster(
   stores: readonly Store[],
   cluster: string,
   policy: RetentionConfig,
-  { dryRun, cache, catalog: earlier }: PruneOptions,
+  { dryRun, cache, catalog: earlier, copying }: PruneOptions,
   context: JobContext,
 ): Promise<PruneResult> {
   const { now } = context;
@@ -74,7 +76,7 @@ export async function pruneCluster(
   const listed = stores.filter(({ name }) => !skipped.some(({ store }) => store === name));
   const dropped: StoreNote[] = [];
   for (const store of listed) {
-    const input = retentionInputOn(catalog, store.name, policy, at, changes);
+    const input = withRunningCopy(retentionInputOn(catalog, store.name, policy, at, changes), copying);
     const urgent = urgentRemovals(input, await readShortage(store, catalog, 0, context.signal), backups);
     for (const planned of applyRetention(input)) {
       const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
@@ -122,6 +124,16 @@ function urgentRemovals(input: RetentionInput, shortage: number, backups: Readon
     urgent.set(verdict.id, { ...verdict, action: 'remove', reasons: [...verdict.reasons, 'the store is short of space'] });
   }
   return urgent;
+}
+
+function withRunningCopy(input: RetentionInput, copying: PruneOptions['copying']): RetentionInput {
+  if (copying === undefined || input.waits?.has(copying.id) === true) return input;
+  const waits = new Map(input.waits);
+  waits.set(
+    copying.id,
+    copying.to.map((store) => ({ store, why: 'to which it is being copied' })),
+  );
+  return { ...input, waits };
 }
 
 async function pruneChanges(

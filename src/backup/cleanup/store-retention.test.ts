@@ -315,3 +315,14 @@ test('for all rules and outages, pruned copies never come back, and a backup is 
   );
   await fc.assert(property, { numRuns: 25 });
 });
+
+test('a backup stays during its copy to a slow store, although newer ones have displaced it', async () => {
+  const { disk, bucket, cluster, context, manifests, on } = days(
+    3,
+    0,
+    twoStores(directory, { disk: { keepLast: 1 }, bucket: { keepLast: 1 } }),
+  );
+  const copying = { id: manifests[0]!.id, to: ['bucket'] };
+  await pruneCluster([disk, bucket], 'prod', cluster.retention, { dryRun: false, copying }, context);
+  expect(on(disk)).toEqual([0, 2]);
+});

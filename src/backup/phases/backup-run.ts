@@ -24,6 +24,8 @@ export interface BackupRequest extends HistoryRequest {
    * sends it to jobs of a newer binary.
    */
   readonly deadline?: string | undefined;
+  /** The stores that would miss the deadline. They get an upload only if no other store accepts the backup. */
+  readonly slowStores?: readonly string[] | undefined;
   /**
    * Which job builds the key index. `now` (default): this job, unless it has a deadline and would miss it. `later`: an
    * `index` job. Without a private key, only this job can index an encrypted backup, so it always does.

@@ -26,7 +26,7 @@ export async function prepareTarget(
 
   await space.checkStores(expectedBytes);
   // Only the daemon sets a deadline, and it copies the backup to slow stores later.
-  if (run.deadlineMs !== undefined) destinations.dropSlow();
+  if (run.deadlineMs !== undefined) destinations.dropSlow(run.request.slowStores);
   const stores = destinations.ready;
   for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? [])) {
     const isHarmless = code === READABLE && isEncrypted;

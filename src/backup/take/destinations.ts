@@ -93,8 +93,12 @@ export class Destinations {
     this.#requireOne();
   }
 
-  /** Drops slow stores, unless there are no others. The backup is copied to them later. */
-  dropSlow(): void {
+  /**
+   * Drops slow stores, unless there are no others. The backup is copied to them later.
+   * @param known the stores that were too slow for earlier backups
+   */
+  dropSlow(known: readonly string[] = []): void {
+    for (const name of known) this.#late.set(name, storeSlowError(name, 'has not caught up with earlier backups yet'));
     const quick = this.responsive;
     for (const store of this.#ready) {
       const error = this.#late.get(store.name);

@@ -199,6 +199,15 @@ describe('copying missing backups', () => {
     expect(lines.map(({ id, to, outcome }) => [id, to, outcome])).toEqual(ids.toReversed().map((id) => [id, 'other', 'copied']));
   });
 
+  test('leaves older backups for later when a newer one arrives', async () => {
+    const ids = seed(join(directory, 'disk'), ['19', '20', '21']);
+    const { cluster, context: jobContext } = configured();
+    let newer: string[] | undefined;
+    const progress = (): void => void (newer ??= seed(join(directory, 'disk'), ['22']));
+    expect(await copyMissing(cluster, { ...jobContext, progress })).toMatchObject([{ id: ids[2] }]);
+    expect((await copyMissing(cluster, jobContext))[0]).toMatchObject({ id: newer?.[0] });
+  });
+
   test('gives up on a store that rejects uploads', async () => {
     seed(join(directory, 'disk'), ['20', '21', '22']);
     const { cluster, context: jobContext } = configured();

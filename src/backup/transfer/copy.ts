@@ -6,16 +6,17 @@ import { join } from 'node:path';
 import { hashStored } from '../../archive/decode.ts';
 import { createSpool } from '../../archive/spool.ts';
 import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { idOfManifest } from '../../catalog/find.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
-import { loadCatalog } from '../../catalog/load.ts';
+import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { removeDamaged } from '../../catalog/removal/remove.ts';
 import { copySignatures } from '../../catalog/signing/sign-existing.ts';
-import type { Backup } from '../../catalog/types.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
-import { dataKey, manifestKey } from '../../format/object-keys.ts';
+import { backupPrefix, clusterPrefix, dataKey, manifestKey } from '../../format/object-keys.ts';
 import { countLaterFields } from '../../format/later-fields.ts';
 import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -41,31 +42,59 @@ export interface CopyLine {
 
 /** The job stops after this time, and the next job starts again with the newest backup. */
 const MAX_ROUND_MS = 15 * 60_000;
+/** While a newer backup waits, the change log still gets this much time, so that it catches up too. */
+const SEGMENTS_TURN_MS = 10_000;
 /** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
 const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
 
 const LOCKED_COPY_HINT =
   'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires';
 
-/** Copies the backups and change log segments that each store lacks, newest first, to all stores concurrently. */
+/**
+ * Copies the backups and change log segments that each store lacks, newest first, to all stores concurrently. Stops
+ * early for a backup that was taken in the meantime, with which the next job starts.
+ */
 export async function copyMissing(cluster: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   const { name, retention } = cluster;
   return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
     const { catalog, changes } = await readChangesAndBases(stores, await loadCatalog(stores, name, context), context);
     const endMs = performance.now() + MAX_ROUND_MS;
+    const reachable = stores.filter((store) => catalog.unreachable.every((each) => each.store !== store.name));
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
       const lines: CopyLine[] = [];
-      if (catalog.unreachable.some(({ store }) => store === to.name)) return lines;
+      if (!reachable.includes(to)) return lines;
+      const others = reachable.filter((store) => store !== to);
+      let segmentsEndMs = endMs;
       for (const backup of pendingCopiesFor(catalog, to.name, retention).toReversed()) {
         const line = await tryCopy(backup, stores, to, context, cluster);
         lines.push(line);
         if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
+        if (await hasNewerBackup(others, catalog, context.signal)) {
+          segmentsEndMs = performance.now() + SEGMENTS_TURN_MS;
+          break;
+        }
       }
-      const segments = await copySegments({ catalog, changes, sources: stores, to, endMs }, context);
+      const segments = await copySegments({ catalog, changes, sources: stores, to, endMs: segmentsEndMs }, context);
       return segments === undefined ? lines : [...lines, asCopyLine(segments)];
     };
     return (await Promise.all(stores.map(copyTo))).flat();
   });
+}
+
+/** Whether a backup has been published since the listing. A store that does not respond has none. */
+async function hasNewerBackup(stores: readonly Store[], { cluster, backups, oddities }: Catalog, signal: AbortSignal): Promise<boolean> {
+  const newest = backups.at(-1);
+  if (newest === undefined) return false;
+  const known = new Set([...backups.map(({ id }) => id), ...oddities.map(({ key }) => idOfManifest(key))]);
+  const options = {
+    signal: AbortSignal.any([signal, AbortSignal.timeout(SLOW_STORE_TIMEOUT_MS)]),
+    startAfter: backupPrefix(cluster, newest.id),
+  };
+  // IDs start with the year, so this prefix skips the checks and the change log.
+  const listings = await Promise.allSettled(stores.map((store) => Array.fromAsync(store.list(`${clusterPrefix(cluster)}2`, options))));
+  signal.throwIfAborted();
+  const objects = listings.flatMap((listing) => (listing.status === 'fulfilled' ? listing.value : []));
+  return objects.flatMap(({ key }) => idOfManifest(key) ?? []).some((id) => !known.has(id));
 }
 
 /** Shows the segments of a store next to its backups. */

@@ -261,7 +261,8 @@ export class BackupSchedule {
 
   /** Queues the job that calls `runBackup` in a child process. It backs up a new generation too, because no operator can be prompted. */
   #submitBackup(slotMs: number | undefined): ActiveBackup {
-    const { clock, queue } = this.#context;
+    const { clock, queue, postBackupTasks } = this.#context;
+    const { slowStores } = postBackupTasks;
     const { name, backup } = this.#config;
     const fromMs = slotMs ?? clock.now();
     const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
@@ -275,6 +276,7 @@ export class BackupSchedule {
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
         deadline: new Date(nextMs - marginMs).toISOString(),
+        ...(slowStores.length > 0 && { slowStores }),
       },
     });
     const error = job.done.then((result) => {

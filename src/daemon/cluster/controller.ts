@@ -232,6 +232,7 @@ export class ClusterController {
    */
   async runOnce(): Promise<void> {
     this.#leadership = { role: 'alone', reason: 'a single run relies on the cluster lock' };
+    this.#postBackupTasks.limitCopies();
     await this.#leaders.open();
     await this.observe();
 

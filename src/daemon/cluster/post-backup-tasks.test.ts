@@ -227,6 +227,24 @@ describe('post-backup tasks', () => {
     expect(jobs.kinds()).toContain('copy');
   });
 
+  test('keep later backups from uploading to a slow store until it has caught up', async () => {
+    const slow = { store: 's3', outcome: 'failed', error: { code: 'store-slow', message: 'too slow' } } as const;
+    let missing = 1;
+    const skipped: unknown[] = [];
+    const { clock } = await run({
+      answer: (job) => {
+        if (job.kind === 'survey')
+          return inventoryResult(START - 30 * MINUTE, { stores: [{ store: 's3', newestVerifiedMs: START, missing }] });
+        if (job.kind !== 'backup') return undefined;
+        skipped.push(job.request.slowStores);
+        if (skipped.length === 2) missing = 0;
+        return backupResult({ outcome: 'partial', stores: [slow] });
+      },
+    });
+    await clock.advance(2 * HOUR + MINUTE);
+    expect(skipped).toEqual([undefined, ['s3'], undefined]);
+  });
+
   test('wait for slow stores in the second inventory, but not in the first', async () => {
     const unlisted = [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-slow', message: 'too slow' } }];
     const { clock, jobs } = await run({

@@ -4,6 +4,7 @@
  * next run.
  */
 import type { BackupResult } from '../../backup/backup.ts';
+import type { PruneOptions } from '../../backup/cleanup/prune.ts';
 import { failedRemovalsOf } from '../../backup/shortcomings.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -45,6 +46,7 @@ const INVENTORY_WAIT_MS = 60_000;
 const FIRST_INVENTORY_GRACE_MS = 10_000;
 /** A sweep skips recent files, so the leftovers of a crash must age first. */
 const SWEEP_INTERVAL_MS = 24 * 60 * 60_000;
+const SINGLE_RUN_COPIES_MS = 15 * 60_000;
 
 const NOTHING_STORED: StoredBackups = {
   inventory: undefined,
@@ -65,6 +67,11 @@ export class PostBackupTasks {
   #startedMs = -Infinity;
   /** Copies may take hours, so they run concurrently with the other tasks. */
   #copies: Promise<void> | undefined;
+  /** The backup with which the running copy job starts, and the stores that wait for it. */
+  #copying: PruneOptions['copying'];
+  /** No copy job starts after the earlier ones have used up this time. */
+  #copyBudgetMs = Infinity;
+  #slowStores: readonly string[] = [];
   /** Joining change log segments also runs concurrently. */
   #joins: Promise<unknown> | undefined;
   #inventoryDue = true;
@@ -121,6 +128,16 @@ export class PostBackupTasks {
     return !this.#inventoryDue && !this.#isInventoryOutdated;
   }
 
+  /** The stores that were too slow for a backup, and have not caught up. Only copies upload to them. */
+  get slowStores(): readonly string[] {
+    return this.#slowStores;
+  }
+
+  /** Leaves a long backlog to later runs, because a timer takes no backup while this one lasts. */
+  limitCopies(): void {
+    this.#copyBudgetMs = SINGLE_RUN_COPIES_MS;
+  }
+
   get isBusy(): boolean {
     return this.#running !== undefined || this.#copies !== undefined;
   }
@@ -140,7 +157,8 @@ export class PostBackupTasks {
   }
 
   /** Adds a backup that is not in an inventory yet. */
-  backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: InventoryBackup): void {
+  backupTaken({ outcome, proof, disagreement, newGeneration, stores }: BackupResult, backup: InventoryBackup): void {
+    this.#slowStores = stores.filter(({ error }) => error?.code === 'store-slow').map(({ store }) => store);
     this.#isInventoryOutdated = true;
     this.#pruneDue = true;
     this.#indexDue = true;
@@ -240,7 +258,7 @@ export class PostBackupTasks {
   }
 
   async #runOnce(): Promise<void> {
-    const { clock, logger, leadership } = this.#context;
+    const { clock, leadership } = this.#context;
     const cluster = this.#config.name;
     const isActiveDaemon = isActive(leadership());
     if (!isActiveDaemon) this.#failedRemovals = [];
@@ -262,9 +280,23 @@ export class PostBackupTasks {
     await this.#prove();
     await this.#index();
     if (this.#config.changes.keepMs !== undefined) this.#joins ??= this.#join().finally(() => (this.#joins = undefined));
-    this.#copies ??= this.#completeCopies()
+    if (this.#copies === undefined) this.#startCopies();
+  }
+
+  #startCopies(): void {
+    const { logger } = this.#context;
+    const newestId = this.#stored.newest?.id;
+    this.#copies = this.#completeCopies(newestId)
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while completing copies'))
-      .finally(() => (this.#copies = undefined));
+      .finally(() => {
+        this.#copies = undefined;
+        // All tasks run again instead of only the copies, or a store that never catches up would prevent every sweep.
+        if (this.#stored.newest?.id !== newestId && this.#countMissing() > 0) this.start();
+      });
+  }
+
+  #countMissing(): number {
+    return this.#stored.inventory?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
   }
 
   /** @returns undefined if the job failed */
@@ -326,6 +358,8 @@ export class PostBackupTasks {
       unaccepted: inventory.unaccepted,
       disagreement,
     };
+    const isBehind = (name: string): boolean => inventory.stores.some(({ store, missing }) => store === name && missing > 0);
+    if (!this.#isInventoryOutdated) this.#slowStores = this.#slowStores.filter(isBehind);
     recordInventory(this.#context.metrics, this.#config.name, inventory, this.#stored.newestComplete?.timeMs);
   }
 
@@ -345,7 +379,7 @@ export class PostBackupTasks {
   async #prune(): Promise<void> {
     const { logger, metrics } = this.#context;
     const cluster = this.#config.name;
-    const result = await this.#run({ kind: 'prune', request: { cluster } });
+    const result = await this.#run({ kind: 'prune', request: { cluster, ...(this.#copying && { copying: this.#copying }) } });
     if (result === undefined) return;
     recordPrune(metrics, cluster, result.lines);
     this.#failedRemovals = failedRemovalsOf(result);
@@ -433,16 +467,23 @@ export class PostBackupTasks {
     await this.#takeInventory();
   }
 
-  /** Each job starts with the newest backup, so a new backup never waits for all old copies. */
-  async #completeCopies(): Promise<void> {
-    const { logger, stopping } = this.#context;
-    const missing = (): number => this.#stored.inventory?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
-    for (let before = Infinity; missing() > 0 && missing() < before && !stopping.aborted;) {
-      before = missing();
+  /** Each job starts with the newest backup, and ends when there is a newer one. */
+  async #completeCopies(newestId: string | undefined): Promise<void> {
+    const { clock, logger, stopping } = this.#context;
+    for (let before = Infinity; !stopping.aborted && this.#copyBudgetMs > 0;) {
+      const missing = this.#countMissing();
+      if (missing === 0 || missing >= before) return;
+      before = missing;
       const wereWaiting = this.#hasWaitingBackups();
       logger.info({}, 'completing missing copies');
+      if (newestId !== undefined && this.#slowStores.length > 0) this.#copying = { id: newestId, to: this.#slowStores };
+      const startedMs = clock.monotonicMs();
       const lines = await this.#run({ kind: 'copy', request: { cluster: this.#config.name } });
+      this.#copying = undefined;
+      this.#copyBudgetMs -= clock.monotonicMs() - startedMs;
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
+      // A copy that cannot succeed must not keep new backups from the store.
+      this.#slowStores = lines === undefined ? [] : this.#slowStores.filter((store) => failed.every(({ to }) => to !== store));
       for (const { id, to, error } of failed)
         logger.warn({ id, to, error }, 'a missing copy could not be completed; it will be retried, at the latest after the next backup');
       await this.#takeInventory();
@@ -450,7 +491,7 @@ export class PostBackupTasks {
         this.#pruneDue = true;
         this.start();
       }
-      if (failed.length > 0) return;
+      if (failed.length > 0 || this.#stored.newest?.id !== newestId) return;
     }
   }
 }

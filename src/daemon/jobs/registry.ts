@@ -16,6 +16,7 @@ import type { ChangeLogRequest } from '../../verify/verify-change-log.ts';
 import type { VerifyLevel } from '../../verify/reread.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
 import type { Succession } from '../../format/succession.ts';
+import type { PruneOptions } from '../../backup/cleanup/prune.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
 export type Lane = 'backup' | 'maintenance' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
@@ -127,13 +128,19 @@ export const JOBS = {
     lane: 'light',
     order: 1,
     exclusive: false,
-    run: (request: ClusterRequest, context) =>
+    run: (request: ClusterRequest & Pick<PruneOptions, 'copying'>, context) =>
       withClusterStores(request, context, async (stores, { name, retention }) => {
         const [{ pruneCluster }, { catalogCache }] = await Promise.all([
           import('../../backup/cleanup/prune.ts'),
           import('../../catalog/load.ts'),
         ]);
-        return pruneCluster(stores, name, retention, { dryRun: false, cache: catalogCache(context.config) }, context);
+        return pruneCluster(
+          stores,
+          name,
+          retention,
+          { dryRun: false, cache: catalogCache(context.config), copying: request.copying },
+          context,
+        );
       }),
   },
   sweep: {

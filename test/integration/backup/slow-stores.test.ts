@@ -100,6 +100,14 @@ function readDaemonConfig(instance: Product): Exclude<WardenConfig, string> {
 const states = ({ backups }: Catalog): [string, string][] => backups.map(({ id, state }) => [id, state]);
 
 describe.concurrent('while a store is slow', () => {
+  test('a bucket that is known to be slow gets an upload only if the disk fails', async (context) => {
+    const instance = await subject(context, {});
+    const request = { deadline: new Date(Date.now() + 600_000).toISOString(), slowStores: ['s3'] };
+    expect((await instance.backup(request)).stores).toMatchObject([{ outcome: 'stored' }, { error: { code: 'store-slow' } }]);
+    rmSync(instance.disk, { recursive: true });
+    expect((await instance.backup(request)).stores).toMatchObject([{ outcome: 'failed' }, { outcome: 'stored' }]);
+  });
+
   test('a directory that becomes usable again gets the backup while the bucket hangs', async (context) => {
     const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
     writeFileSync(instance.disk, 'a file where a directory should be');
