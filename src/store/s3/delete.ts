@@ -30,11 +30,12 @@ export async function deleteObject(bucket: Bucket, locks: Locks, key: string, op
     return { outcome: 'deleted' };
   } catch (error) {
     if (!(error instanceof CallFault)) throw error;
-    const { fault, message } = error.diagnosis;
+    const { fault, code, message } = error.diagnosis;
     if (fault === 'missing') return { outcome: 'absent' };
     const isLocked = fault === 'immutable' || LOCKED.test(message.replaceAll(RESOURCE_NAMES, ''));
     if (isLocked) return { outcome: 'kept', until: lock?.until, reason: `the store rejects the deletion: ${message}` };
-    if (fault === 'denied') return { outcome: 'kept', until: undefined, reason: `s3:DeleteObject was denied: ${message}`, isDenied: true };
+    if (code === 'AccessDenied')
+      return { outcome: 'kept', until: undefined, reason: `s3:DeleteObject was denied: ${message}`, isDenied: true };
     throw bucket.errorOf(error.diagnosis, `DELETE of ${key}`, 1, error.cause);
   }
 }

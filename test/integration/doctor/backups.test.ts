@@ -131,7 +131,7 @@ describe('the doctor and an S3 bucket', () => {
   });
 
   test('a scheduled run only reads the bucket settings and lists the store, once per backup', async () => {
-    const requests = ['Other', 'Other', 'List', 'List'];
+    const requests = ['Other', 'Other', 'List', 'Other', 'List'];
     const stored = storedIn('plain');
     const first = await runCheck(stored, { by: 'schedule', newestBackup: 'a' });
     expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
