@@ -63,7 +63,7 @@ async function readHead(path: string): Promise<JournalHead | undefined> {
   }
 }
 
-async function isListening(path: string): Promise<boolean> {
+export async function isListening(path: string): Promise<boolean> {
   const socket = connect(path);
   return succeeds(once(socket, 'connect')).finally(() => socket.destroy());
 }

@@ -2,9 +2,7 @@
  * Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
  * content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
  */
-import { once } from 'node:events';
 import { mkdir, readFile, rm } from 'node:fs/promises';
-import { connect, createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
 import type { Succession } from '../format/succession.ts';
@@ -153,28 +151,4 @@ export async function putFilesBack(journal: Journal, signal: AbortSignal): Promi
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {
   for (const directory of [JOURNAL_DIRECTORY, dirname(path)]) await makeDirectory(directory, 0o700);
   await writeAtomically(path, (temporary) => writeWithMode(temporary, text, mode));
-}
-
-/**
- * Excludes a second `recover` for the same member. The lock is a listening socket, so it ends with its process.
- * @throws WardenError `locked`
- */
-export async function withHostLock<T>(owner: Owner, work: () => Promise<T>): Promise<T> {
-  const path = pathOf(owner).replace(/\.json$/, '.lock');
-  await mkdir(JOURNAL_DIRECTORY, { recursive: true, mode: 0o700 });
-  const holder = connect(path);
-  const isHeld = await once(holder, 'connect').then(
-    () => true,
-    () => false,
-  );
-  holder.destroy();
-  if (isHeld) throw new WardenError('locked', 'another `recover` is running on this host', { hint: 'wait for it, or stop it with Ctrl-C' });
-  await rm(path, { force: true });
-  const server = createServer((socket) => socket.destroy()).listen(path);
-  await once(server, 'listening');
-  try {
-    return await work();
-  } finally {
-    server.close();
-  }
 }

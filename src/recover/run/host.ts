@@ -10,7 +10,8 @@ import type { HostFacts } from '../decide/types.ts';
 import { chooseInstance, findConnection, isManaged, readLocalMember, refuseMaskedUnit, withLocalTls } from '../host/local-member.ts';
 import { withLoginEndpoints } from '../host/login-endpoints.ts';
 import type { LocalMember } from '../host/types.ts';
-import { readJournal, type SavedJournal, withHostLock } from '../journal.ts';
+import { withHostLock } from '../host/lock.ts';
+import { readJournal, type SavedJournal } from '../journal.ts';
 import { HostStateError, withHostState } from '../steps.ts';
 import type { HostRun } from './perform.ts';
 
