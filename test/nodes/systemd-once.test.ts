@@ -32,4 +32,11 @@ test('a host that switches timers as docs/once.md says gets backups, and only th
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*verification:? +done.*Finished/s);
   expect((await listBackups(host)).filter((id) => !before.includes(id))).toHaveLength(1);
   expect(await readMaintenanceRecord()).not.toBe('');
+
+  // A reload starts no further run. The hourly time is moved away, because it could fall into these seconds.
+  const shipped = await host.sh("systemctl cat etcd-warden-once.timer | grep -E '^On[A-Za-z]+Sec='");
+  await host.write('/run/systemd/system/etcd-warden-once.timer.d/rare.conf', `[Timer]\nOnCalendar=\nOnCalendar=2099-01-01\n${shipped}\n`);
+  const triggered = await host.property('etcd-warden-once.timer', 'LastTriggerUSecMonotonic');
+  await host.sh('systemctl daemon-reload; sleep 3');
+  expect(await host.property('etcd-warden-once.timer', 'LastTriggerUSecMonotonic')).toBe(triggered);
 });

@@ -37,6 +37,8 @@ export const definition = defineCommand({
 
 async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
+  const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
+  const notes = sparseRetentionNotesOf(loaded.config, context.now());
   const { file, ...config } = loaded.config;
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
   const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'all in the stores' : 'all others in the stores'];
@@ -57,10 +59,11 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   }
   return {
     exitCode: tried?.some(({ error }) => error !== undefined) === true ? 1 : 0,
-    json: { file: file ?? null, clusters, stores, schedules, tried, warnings: loaded.warnings },
+    json: { file: file ?? null, clusters, stores, schedules, tried, notes, warnings: loaded.warnings },
     text: [
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${runs.cluster}: ${nextRunsText(runs)}`),
+      notes,
       tried?.map(storeTestText),
       tried && 'etcd was not contacted; use `etcd-warden status` to check it',
     ],

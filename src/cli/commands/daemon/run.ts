@@ -30,10 +30,11 @@ export const definition = defineCommand({
     if (options.once === true) return (await import('../../once/once.ts')).runOnceCommand(invocation);
     if (options.metricsFile !== undefined || options.terminationMessage !== undefined)
       throw usageError('--metrics-file and --termination-message need --once', 'the daemon serves its metrics at /metrics');
-    const [{ loadConfig }, { runDaemon }, { version }] = await Promise.all([
+    const [{ loadConfig }, { runDaemon }, { version }, { sparseRetentionNotesOf }] = await Promise.all([
       import('../../../config/load/load.ts'),
       import('../../../daemon/daemon.ts'),
       import('../../../version.ts'),
+      import('../../../backup/sparse-retention.ts'),
     ]);
     const { logger, signal } = context;
     // Otherwise Node prints its warnings as plain text between the JSON lines of the log.
@@ -43,11 +44,16 @@ export const definition = defineCommand({
     });
     // Node would terminate the process, which would stop the backups of all clusters. Awaited promises have their own handlers.
     process.on('unhandledRejection', (reason) => logger.error({ error: asError(reason) }, 'unexpected error; the daemon keeps running'));
+    const explainRetention = (config: typeof loaded.config): void => {
+      for (const note of sparseRetentionNotesOf(config, context.now())) logger.info({}, note);
+    };
     const reload = async (): Promise<typeof loaded.config> => {
       const { config, warnings } = loadConfig({ flags: options, env: process.env, local: loaded.local, followsSchedule: true });
       for (const warning of warnings) logger.warn({}, warning);
+      explainRetention(config);
       return config;
     };
+    explainRetention(loaded.config);
     await runDaemon({ config: loaded.config, reload, logger, signal, version });
     return json ? { json: { outcome: 'stopped' } } : {};
   },
