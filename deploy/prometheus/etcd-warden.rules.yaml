@@ -793,6 +793,15 @@ groups:
           summary: '{{ $labels.cluster }}: a store removed backups that another store may lack'
           description: A store removed backups that another store may lack. The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store, or point-in-time recovery from its change log, may have a gap.
           runbook: docs/findings.md#backups-dropped
+      - alert: EtcdDoctorStoreFilling
+        expr: max by (cluster) (etcd_warden_finding{code="store-filling"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a store is running short of space'
+          description: A store is running short of space. The backups that its retention rules keep do not fit on its disk. The store rejects new backups when the disk is full, or before they take the space that etcd or the kubelet needs.
+          runbook: docs/findings.md#store-filling
       - alert: EtcdDoctorBackupUnsigned
         expr: max by (cluster) (etcd_warden_finding{code="backup-unsigned"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

@@ -5,10 +5,11 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
 import { release } from '../store/release-buffer.ts';
 import { temporaryName } from '../store/temporary-files.ts';
 import { diskError } from './disk-errors.ts';
@@ -46,11 +47,13 @@ export class OpenScratch implements ScratchFile {
   readonly #handle: ScratchHandle;
   readonly #path: string;
   readonly #key: Buffer | undefined;
+  readonly #guard: GrowthGuard;
   size = 0;
 
   constructor(handle: ScratchHandle, path: string, encrypted: boolean) {
     this.#handle = handle;
     this.#path = path;
+    this.#guard = guardGrowth(dirname(path), 'work');
     this.#key = encrypted ? randomBytes(KEY_LENGTH) : undefined;
   }
 
@@ -84,6 +87,7 @@ export class OpenScratch implements ScratchFile {
 
   /** @param needed bytes that this append still has to write, for the error */
   async #write(bytes: Buffer, offset: number, needed: number): Promise<void> {
+    await this.#guard(bytes.length);
     for (let at = 0; at < bytes.length;) {
       // A disk that is filling up first accepts a partial write, and reports ENOSPC only on the next write.
       const write = (): Promise<{ bytesWritten: number }> => this.#handle.write(bytes, at, bytes.length - at, offset + at);

@@ -10,6 +10,7 @@ import { asError, WardenError } from '../errors.ts';
 import { copyOwner } from '../util/owner.ts';
 import { makePrivate } from '../store/local/network-share.ts';
 import { withDiskTimeout, SYNC_TIMEOUT_MS } from '../store/local/disk-timeout.ts';
+import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { Checksums, type ChecksumResult } from './checksums.ts';
 import { diskError } from './disk-errors.ts';
@@ -50,6 +51,7 @@ export class Spool implements GrowingFile {
   readonly path: string;
   readonly maxLength: number;
   readonly #handle: SpoolHandle;
+  readonly #guard: GrowthGuard;
   readonly #sums = new Checksums();
   readonly #end = Promise.withResolvers<ChecksumResult>();
   readonly finished: Promise<ChecksumResult> = this.#end.promise;
@@ -63,6 +65,7 @@ export class Spool implements GrowingFile {
 
   constructor(handle: SpoolHandle, path: string, maxLength: number) {
     this.#handle = handle;
+    this.#guard = guardGrowth(dirname(path), 'work');
     this.path = path;
     this.maxLength = maxLength;
     this.finished.catch(() => undefined); // readers and the writer get the error
@@ -74,6 +77,7 @@ export class Spool implements GrowingFile {
     for (const buffer of buffers) this.#sums.add(buffer);
     const first = this.available === 0;
     try {
+      await this.#guard(buffers.reduce((sum, { length }) => sum + length, 0));
       await this.#writeAll(buffers);
     } catch (error) {
       throw this.fail(await diskError(error, 'write', this.path, Math.max(0, this.maxLength - this.available)));

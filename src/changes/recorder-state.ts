@@ -3,7 +3,8 @@
  * `state.json`, from which a recorder resumes even if no store responds.
  */
 import { readFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
+import { changesRoot } from '../config/scratch-directory.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { replaceSmallFile } from '../store/local/small-file.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
@@ -46,7 +47,7 @@ export function changesDirectory(
   { stateDir }: Pick<Config, 'stateDir'>,
   { name, changes }: Pick<ClusterConfig, 'name' | 'changes'>,
 ): string {
-  return join(changes.folder ?? `${resolve(stateDir)}-changes`, name);
+  return join(changesRoot({ stateDir }, { changes }), name);
 }
 
 const SCHEMA = 1;

@@ -1,6 +1,7 @@
 /** Writes the metrics file of `backup --metrics-file`. The alerts in deploy/prometheus use these metrics. */
 import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
+import { fillingWarningsOf } from '../backup/inventory/limits.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { recordBackup, recordFailure } from '../daemon/cluster/job-metrics.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -10,7 +11,7 @@ import { version } from '../version.ts';
 
 /** Counters are omitted, because they would reset on every run. */
 const EXPORTED_METRICS =
-  /^etcd_warden_(?:build_info|leader|disk_full|backup_(?:last_success_timestamp_seconds|max_age_seconds|consecutive_failures|bytes|files_missing|last_revision|suspect|last_proved_timestamp_seconds))$/;
+  /^etcd_warden_(?:build_info|leader|disk_full|finding|backup_(?:last_success_timestamp_seconds|max_age_seconds|consecutive_failures|bytes|files_missing|last_revision|suspect|last_proved_timestamp_seconds))$/;
 const SUCCESS = 'etcd_warden_backup_last_success_timestamp_seconds';
 const PROVED = 'etcd_warden_backup_last_proved_timestamp_seconds';
 const MAX_AGE = 'etcd_warden_backup_max_age_seconds';
@@ -40,6 +41,7 @@ export async function writeBackupMetrics(
     recordFailure(metrics, cluster, error, 1 + (previous.find(({ metric }) => metric === FAILURES)?.value ?? 0));
   } else {
     recordBackup(metrics, cluster, result);
+    if (fillingWarningsOf(result).length > 0) metrics.set('etcd_warden_finding', { cluster, code: 'store-filling', verdict: 'warn' }, 1);
     const takenAt = (nowMs - result.durationMs) / 1000;
     if (result.outcome === 'complete') metrics.set(SUCCESS, { cluster, store: '' }, takenAt);
     for (const { store, outcome } of result.stores) if (outcome === 'stored') metrics.set(SUCCESS, { cluster, store }, takenAt);

@@ -1,6 +1,6 @@
 /** Directories for temporary files. */
-import { join } from 'node:path';
-import type { Config } from './types.ts';
+import { join, resolve } from 'node:path';
+import type { ClusterConfig, Config } from './types.ts';
 
 export function scratchDirectory({ stateDir }: Pick<Config, 'stateDir'>): string {
   return join(stateDir, 'scratch');
@@ -12,4 +12,9 @@ export function drillDirectory(
   cluster: string,
 ): string {
   return (clusters[cluster] ?? watched)?.drill.folder ?? stateDir;
+}
+
+/** Returns the directory below which the changes of a cluster wait for their upload. */
+export function changesRoot({ stateDir }: Pick<Config, 'stateDir'>, { changes }: Pick<ClusterConfig, 'changes'>): string {
+  return changes.folder ?? `${resolve(stateDir)}-changes`;
 }

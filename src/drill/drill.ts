@@ -21,6 +21,7 @@ import { asError, errorDetails, WardenError, type ErrorCode } from '../errors.ts
 import { dataKey } from '../format/object-keys.ts';
 import type { DrillStats } from '../format/types.ts';
 import { describeNeeds } from '../kubernetes/encryption/needed-keys.ts';
+import { withHeadroom } from '../platform/headroom/rule.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
@@ -154,7 +155,8 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
         ? inputFromBackup(backup, store, identities, timedContext)
         : inputFromPointInTime(pointInTime, { stores: [store], changeStores, identities, store: store.name }, timedContext);
     const request = { source, etcd, minor, parent, sample: settings.drill.sample, open };
-    const stats = await restoreAndVerify(request, timedContext).finally(() => void source.close());
+    const restoring = withHeadroom(context.config, catalog.cluster, () => restoreAndVerify(request, timedContext));
+    const stats = await restoring.finally(() => void source.close());
     const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which is a weaker check` };
     const { kubernetes } = backup.manifest;
     const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };

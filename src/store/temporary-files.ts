@@ -64,6 +64,13 @@ export function isAbandoned(name: string, ageMs: number, olderThanMs: number): b
   return scope === currentPidScope() ? readStartTime(Number(pid)) !== start : ageMs > olderThanMs;
 }
 
+/** Returns the total size of the temporary files in `directory`, whether or not their writers still run. */
+export async function readTemporaryBytes(directory: string): Promise<number> {
+  const names = (await listNames(directory)).filter((name) => NAME.test(name));
+  const stats = await Promise.all(names.map((name) => lstat(join(directory, name)).catch(() => undefined)));
+  return stats.reduce((sum, stat) => sum + (stat?.size ?? 0), 0);
+}
+
 async function listNames(directory: string): Promise<string[]> {
   try {
     return (await readdir(directory)).sort();

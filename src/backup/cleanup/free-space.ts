@@ -132,7 +132,7 @@ async function removeUntil(
 }
 
 /** @throws any store error other than {@link StoreFull} */
-async function checkStoreFull(store: Store, neededBytes: number, signal: AbortSignal): Promise<StoreFull | undefined> {
+export async function checkStoreFull(store: Store, neededBytes: number, signal: AbortSignal): Promise<StoreFull | undefined> {
   try {
     await store.check(neededBytes, { signal });
     return undefined;
@@ -157,7 +157,8 @@ async function requireIntact(id: string, store: Store, full: StoreFull, request:
 
 function storeFullError(store: Store, cause: StoreFull, why: string, { copyOf = 'the next backup' }: FreeSpaceRequest): StoreFull {
   const missing = cause.missingBytes === undefined ? cause.message : `another ${formatBytes(cause.missingBytes)} is needed`;
-  return new StoreFull(`${store.location} does not have enough space for ${copyOf}: ${missing}, and ${why}`, cause.missingBytes, {
+  const limit = cause.limit === undefined ? '' : ` (${cause.limit})`;
+  return new StoreFull(`${store.location} does not have enough space for ${copyOf}: ${missing}${limit}, and ${why}`, cause.missingBytes, {
     hint: 'the store needs space for one more backup than the retention rules keep: enlarge the disk or the quota, or keep fewer backups',
     cause,
   });

@@ -13,6 +13,7 @@ export interface BackupLimit {
     | 'encryption-key-missing'
     | 'encryption-key-removed'
     | 'backups-dropped'
+    | 'store-filling'
     | 'backups-hidden'
     | 'lifecycle-conflict'
     | 'retention-failed'
@@ -33,6 +34,8 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
   const limits = [...lapseLimits(backups, newest), ...baseLimits(backups)];
   const v2 = manifest.warnings.find(({ code }) => code === 'v2-data-not-backed-up');
   if (v2 !== undefined) limits.push({ code: 'v2-data-not-backed-up', message: v2.message });
+  const filling = fillingWarningsOf(manifest);
+  if (filling.length > 0) limits.push({ code: 'store-filling', message: filling.join('; ') });
   const release = newerReleaseWarning(manifest);
   if (release !== undefined) limits.push({ code: 'etcd-too-new', message: release });
   // A recent proof shows that a different host has a window or a higher limit.
@@ -43,6 +46,11 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
       message: `the database is too large to prove ${id} or any later backup: ${manifest.unproved.reason}; set proof.window to a quiet time, or raise proof.maxStall`,
     });
   return limits;
+}
+
+/** Returns the warnings of a backup that later ones will fail for lack of space. */
+export function fillingWarningsOf({ warnings }: Pick<Manifest, 'warnings'>): string[] {
+  return warnings.filter(({ code }) => code === 'store-filling').map(({ message }) => message);
 }
 
 /** A backup in plain text stays readable after encryption has resumed. */

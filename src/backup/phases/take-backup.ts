@@ -63,7 +63,7 @@ async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
     const signal = AbortSignal.any([context.signal, lock.signal]);
     const snapshotRun = { ...run, view, catalog, assignment, context: { ...context, signal } };
     const space = new StoreSpace(snapshotRun);
-    return await space.retryIfSpoolIsFull(() => snapshotAndPublish(snapshotRun, space));
+    return await space.guard(() => snapshotAndPublish(snapshotRun, space));
   } finally {
     // A published backup has released the lock already.
     await lock.release();
@@ -86,6 +86,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
 
     const signer = openSigner(run);
     warnOfLessProtection(run, signer, snapshot.files);
+    await space.warnIfFilling(streamed.attempt.encoded);
     const manifest = buildManifest(run, id, snapshot);
     const backup = { manifest, signer, key: target.key, snapshot, files };
     const published = await publishBackup(run, backup, space);

@@ -34,7 +34,7 @@ export async function prepareTarget(
   }
 
   const spoolDirectory = await prepareSpoolDirectory(destinations.responsive, config.stateDir);
-  const spareBytes = await checkSpool(spoolDirectory, expectedBytes);
+  const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);
   return {
     access: run.access,
     key: dataKey(cluster.name, id, isEncrypted ? 'age' : 'none'),

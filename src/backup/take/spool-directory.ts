@@ -5,6 +5,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { requireHeadroom } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
 
 /**
@@ -45,6 +46,7 @@ export async function checkSpool(directory: string, bytes: number): Promise<numb
       cause: error,
     });
   });
+  await requireHeadroom(directory, 'work', bytes);
   if (free === undefined || free >= bytes) return (free ?? Infinity) - bytes;
   throw new WardenError('disk-full', `the spool directory ${directory} has ${free} bytes free, but the backup needs about ${bytes}`, {
     hint: 'free up space, or put the spool on a larger disk with stateDir or a local store',

@@ -7,12 +7,14 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
+import { type GrowthGuard, guardGrowth } from '../../store/local/headroom.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { encodeHeader, encodeTime, type SegmentHeader } from '../segments/frames.ts';
 
 export class LocalSegment {
   readonly path: string;
   readonly #header: SegmentHeader;
+  readonly #guard: GrowthGuard;
   #handle: FileHandle | undefined;
   #last: bigint;
   #bytes = 0;
@@ -25,6 +27,7 @@ export class LocalSegment {
   constructor(path: string, header: SegmentHeader) {
     this.path = path;
     this.#header = header;
+    this.#guard = guardGrowth(dirname(path), 'work');
     this.#last = BigInt(header.first) - 1n;
   }
 
@@ -63,9 +66,12 @@ export class LocalSegment {
     const buffers = this.#waiting;
     this.#waiting = [];
     this.#waitingBytes = 0;
+    // A write after a failed one would leave a gap in the file.
+    if (this.#failure !== undefined) return;
     try {
       this.#handle ??= await this.#create();
       let rest = Buffer.concat(buffers);
+      await this.#guard(rest.length);
       while (rest.length > 0) rest = rest.subarray((await this.#handle.write(rest)).bytesWritten);
     } catch (error) {
       this.#failure ??= await diskError(error, 'write', this.path, 0);

@@ -13,6 +13,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { mountOf, readMounts } from '../../local-data/mounts.ts';
 import { serializeDiskCalls } from '../../store/local/disk-timeout.ts';
 import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
+import { requireHeadroom } from '../../store/local/headroom.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Break } from './revision-chain.ts';
@@ -57,6 +58,8 @@ const FLUSH_SHARE = 0.25;
  * stores, so that a slow store delays no others.
  */
 const listingSlots = semaphoresByName(8);
+/** Recording starts only with room for a burst of changes, so that it does not stop again at once. */
+const RESUME_BYTES = 8 * 2 ** 20;
 /** Limits concurrent HashKV calls. A backup waits for the lock that such a call takes, so the call must not take long. */
 const hashSlots = new Semaphore(4);
 
@@ -172,6 +175,7 @@ class RecordJob {
     this.#state ??= await readRecordingState(this.#directory);
     await this.#uploads.recover();
     if (this.#break?.reason === 'folder-full') await this.#drain();
+    await requireHeadroom(this.#directory, 'work', RESUME_BYTES);
     const { start, clusterId } = await this.#start();
     const pending = join(this.#directory, PENDING);
     const isNewNeed = start.need !== undefined && start.need !== this.#state?.need;

@@ -10,6 +10,7 @@ import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
+import { withoutHeadroom } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { encodeHeader, readPrefix } from '../segments/frames.ts';
@@ -144,7 +145,8 @@ export class Uploads {
    * @returns the content of the local segment
    */
   encode(path: string, lineage?: string): Promise<Buffer | undefined> {
-    return encodeSlots.run(() => this.#encode(path, lineage), this.#options.signal);
+    // Only an encoded segment can be uploaded, and so leave a full disk.
+    return encodeSlots.run(() => withoutHeadroom(() => this.#encode(path, lineage)), this.#options.signal);
   }
 
   async #encode(path: string, lineage: string | undefined): Promise<Buffer | undefined> {

@@ -1,4 +1,5 @@
 /** Selects the clusters for `run --once`, and reports its result. */
+import { fillingWarningsOf } from '../../backup/inventory/limits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { exitCodeOf, hasFailed, type Part } from '../../daemon/once/parts.ts';
@@ -97,11 +98,13 @@ function clusterJson({ cluster, parts, backup }: ClusterReport): unknown {
   return { cluster: cluster.name, parts, backup: backup instanceof Error ? undefined : backup };
 }
 
-function clusterText({ cluster, parts }: ClusterReport): Text {
+function clusterText({ cluster, parts, backup }: ClusterReport): Text {
   const rows = parts.map(({ part, outcome, messages }): [string, Text] => {
     const label = OUTCOME_LABELS[outcome];
     return [part, messages.length === 0 ? label : messages.map((message) => `${label}: ${message}`)];
   });
+  const warnings = backup === undefined || backup instanceof Error ? [] : fillingWarningsOf(backup);
+  if (warnings.length > 0) rows.push(['warning', warnings]);
   const isIdle = parts.every(({ outcome }) => outcome === 'nothing' || outcome === 'off');
   const success = isIdle ? OUTCOME_LABELS.nothing : OUTCOME_LABELS.done;
   return [`cluster ${cluster.name}: ${parts.some(hasFailed) ? OUTCOME_LABELS.failed : success}`, indented(fields(rows), 2)];

@@ -12,6 +12,14 @@ export const DAEMON_OPTIONS = [
     flag: 'state-dir',
   },
   {
+    path: 'diskHeadroom',
+    format: 'size',
+    computed: 'what etcd and the kubelet need on their disks',
+    doc: 'Free space that backups, copies, the change log and drills leave on every disk. `0` lets them fill it.',
+    example: '10GiB',
+    flag: 'disk-headroom',
+  },
+  {
     path: 'detectEtcd',
     format: 'boolean',
     default: true,
@@ -103,7 +111,7 @@ export const DAEMON_OPTIONS = [
     default: '1d',
     min: '1s',
     max: '365d',
-    doc: 'Remove leftovers of crashed runs once they are older than this. Another process may still be writing newer ones.',
+    doc: 'Remove leftovers of crashed runs once they are older than this. Another process may still be writing newer ones. If a backup is short of space, temporary files go after 15 minutes without a write.',
     flag: 'sweep-age',
   },
   {

@@ -9,6 +9,7 @@ import type { JobContext } from '../../context.ts';
 import type { DoctorState } from '../../doctor/types.ts';
 import type { MaintainRequest } from '../../maintenance/maintain.ts';
 import type { DrillRequest } from '../../drill/drill.ts';
+import { withHeadroom } from '../../platform/headroom/rule.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { ChangeLogLine } from '../../verify/change-log-result.ts';
@@ -247,7 +248,11 @@ export type JobRequest = { [V in JobKind]: { readonly kind: V; readonly request:
 export type JobResult<V extends JobKind> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
 
 /** @throws WardenError */
-export function runJob({ kind, request }: JobRequest, context: JobContext): Promise<unknown> {
+export function runJob(job: JobRequest, context: JobContext): Promise<unknown> {
+  return withHeadroom(context.config, job.request.cluster, () => dispatch(job, context));
+}
+
+function dispatch({ kind, request }: JobRequest, context: JobContext): Promise<unknown> {
   // JobRequest pairs each job kind with its own request type, but TypeScript loses the pairing on destructuring.
   const run: (request: never, context: JobContext) => Promise<unknown> = JOBS[kind].run;
   const nested = splitClusterName(request.cluster);

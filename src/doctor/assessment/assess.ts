@@ -53,6 +53,7 @@ export function hasCaveat({ findings, backups }: Assessment): boolean {
   caveats.delete('backups-dropped');
   caveats.delete('lifecycle-conflict');
   caveats.delete('retention-failed');
+  caveats.delete('store-filling');
   return findings.some(({ code }) => caveats.has(code));
 }
 

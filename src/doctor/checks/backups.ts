@@ -10,6 +10,7 @@ import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
+import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import { assessCluster } from '../assessment/assess.ts';
@@ -79,7 +80,11 @@ async function checkBackups(
     context.config.file === undefined && catalog.backups.length === 0 ? undefined : catalog.cluster,
   );
   const writeTests = await Promise.all(
-    stores.filter(({ name }) => listed.has(name)).map((store) => testStore(store, settings.buckets.get(store.name), inventory, context)),
+    stores
+      .filter(({ name }) => listed.has(name))
+      .map((store) =>
+        withHeadroom(context.config, catalog.cluster, () => testStore(store, settings.buckets.get(store.name), inventory, context)),
+      ),
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
   return reportOf('backups', {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
+import { requireHeadroom } from '../../store/local/headroom.ts';
 import { isAbandoned, temporaryName } from '../../store/temporary-files.ts';
 import { removeTree } from '../directory/leftovers.ts';
 
@@ -53,6 +54,7 @@ export async function makeDrillDirectory(
       throw new WardenError('disk-full', `${what} needs ${needed} bytes in ${directory}, but only ${free} are free`, {
         hint: 'free up space, or set drill.folder to a directory on a different disk',
       });
+    await requireHeadroom(directory, 'work', needed);
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
     if (error instanceof WardenError) throw error;

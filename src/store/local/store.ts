@@ -14,6 +14,7 @@ import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../typ
 import { diskFull, readNearestFreeBytes, isErrno, localError } from './errors.ts';
 import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
 import { readDiskSpace } from './free-space.ts';
+import { requireHeadroom } from './headroom.ts';
 import { requireNoStuckProcess } from './stuck-processes.ts';
 import { statObject, walkInBatches } from './list.ts';
 import { openStoreState } from './store-state.ts';
@@ -104,6 +105,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           const { limits, warnings } = await probeLimitations(directory, path);
           const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
           notes = [...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
+          await requireHeadroom(path, 'store', neededBytes);
           const free = await readNearestFreeBytes(directory);
           if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
         },
@@ -125,6 +127,8 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           if (isHold(key)) await requireModifiable(signal);
           const at = await root.forWriting();
           await presence?.confirmDisk(at, key);
+          // Manifests, holds and results are tiny, and must be possible on a disk that is short of space.
+          if (isInChangeLog(key)) await requireHeadroom(path, 'store', body.length);
           const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
           await presence?.added(at, key);
           return stored;
@@ -222,6 +226,10 @@ export async function deleteObject(root: string, key: string): Promise<DeleteRes
   await syncDirectory(dirname(path));
   await removeEmptyDirectories(root, dirname(path));
   return { outcome: 'deleted' };
+}
+
+function isInChangeLog(key: string): boolean {
+  return key.split('/')[1] === 'changes' && !key.endsWith('.damaged');
 }
 
 function isHold(key: string): boolean {

@@ -12,6 +12,7 @@ import { temporaryName } from '../temporary-files.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
 import { orAbort, createRateLimiter } from '../../util/waiting.ts';
 import { resolveObjectPath } from './directories.ts';
+import { guardGrowth, requireHeadroom } from './headroom.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './network-share.ts';
 import { withDiskTimeout, SYNC_TIMEOUT_MS } from './disk-timeout.ts';
@@ -48,6 +49,8 @@ export async function writeSpool(
   await refuseExisting(root, key);
   if (await isIn(directory, spool)) {
     const stored = await followSpool(spool, directory, key, options);
+    // The spool may be larger than estimated, and now it is going to stay.
+    await requireHeadroom(directory, 'store', 0);
     await withDiskTimeout(root, () => publish(root, spool.source.path, key));
     return stored;
   }
@@ -82,11 +85,15 @@ async function followSpool(
   const target = copy ?? spool.handle;
   const buffer = Buffer.allocUnsafeSlow(BLOCK);
   const throttle = createRateLimiter(options.maxRate ?? 0);
+  const guard = guardGrowth(directory, 'store');
   let synced = 0;
   for (let isFirst = true; ; isFirst = false) {
     const bytes = await spool.fill(buffer, signal, isFirst);
     if (bytes === 0) break;
-    if (copy !== undefined) await writeAll(copy, directory, buffer.subarray(0, bytes));
+    if (copy !== undefined) {
+      await guard(bytes);
+      await writeAll(copy, directory, buffer.subarray(0, bytes));
+    }
     crashPoint(isFirst ? 'first-byte' : 'mid');
     options.onProgress?.(spool.length);
     if (spool.length - synced >= SYNC_STEP) {

@@ -112,6 +112,12 @@ export const BACKUP_FINDINGS = {
     why: 'The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store, or point-in-time recovery from its change log, may have a gap.',
     act: 'Fix the other store: `etcd-warden config check --connect` shows the cause. Until then, free up space, and protect the backups that you need with `etcd-warden hold ID`. The finding clears 25 hours after the last removal.',
   },
+  'store-filling': {
+    verdict: 'warn',
+    title: 'a store is running short of space',
+    why: 'The backups that its retention rules keep do not fit on its disk. The store rejects new backups when the disk is full, or before they take the space that etcd or the kubelet needs.',
+    act: 'Free up space, move the store to a larger disk, or give it shorter retention rules (docs/backups.md). The finding clears with the next backup after that.',
+  },
   'backup-failed': {
     verdict: 'warn',
     title: 'the last backup failed',

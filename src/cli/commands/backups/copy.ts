@@ -54,6 +54,8 @@ export const definition = defineCommand({
         await loadCatalog(stores, cluster, context, { except: args }),
         context,
       );
+      const { withHeadroom } = await import('../../../platform/headroom/rule.ts');
+      const guarded = <T>(work: () => T): T => withHeadroom(context.config, cluster, work);
       const lines: CopyLine[] = [];
       const segmentLines: SegmentCopyLine[] = [];
       for (const to of destinations) {
@@ -68,9 +70,10 @@ export const definition = defineCommand({
           if (warning !== undefined) printNote(output, warning, 'warning');
           const present = isPresent(backup, to.name);
           const line: CopyLine = { id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 };
-          lines.push(present ? line : await tryCopy(backup, sources, to, context, mayMakeRoom.has(backup.id) ? settings : undefined));
+          const rules = mayMakeRoom.has(backup.id) ? settings : undefined;
+          lines.push(present ? line : await guarded(() => tryCopy(backup, sources, to, context, rules)));
         }
-        const segments = id === undefined ? await copySegments({ catalog, changes, sources, to }, context) : undefined;
+        const segments = id === undefined ? await guarded(() => copySegments({ catalog, changes, sources, to }, context)) : undefined;
         if (segments !== undefined) segmentLines.push(segments);
       }
       const rows = [...lines, ...segmentLines.map(asCopyLine)];

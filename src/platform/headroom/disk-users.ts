@@ -1,0 +1,87 @@
+/** Finds out whether etcd or a kubelet uses a disk, from the host or from inside a pod. */
+import { lstat, readdir, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { changesRoot } from '../../config/scratch-directory.ts';
+import type { Config } from '../../config/types.ts';
+import { isWithin, type Mount, mountOf, readMounts } from '../../local-data/mounts.ts';
+import { isErrno } from '../../store/local/errors.ts';
+import type { MeasuredDisk } from '../../store/local/headroom.ts';
+import { listRunningInstances } from '../instances/list.ts';
+import { VOLUME_PATH } from '../sidecar/pod.ts';
+import type { DiskUsers } from './size.ts';
+
+const DETECTION_TIMEOUT_MS = 10_000;
+/** These count without a visible process: the chart's mounts, and the usual directory of a member that may be stopped. */
+const KNOWN_DATA_DIRS = [join(VOLUME_PATH, 'node'), VOLUME_PATH, '/var/lib/etcd'];
+const KUBELET_DIRECTORY = '/var/lib/kubelet';
+const IMAGE_DIRECTORIES = ['/var/lib/containerd', '/var/lib/containers', '/var/lib/docker', '/var/lib/rancher'];
+/** A pod gets these mounts from the kubelet's directory. */
+const KUBELET_SOURCE = /\/pods\/[^/]+\/(?:etc-hosts$|volumes\/kubernetes\.io~empty-dir\/)/;
+
+/** Never rejects. The size of a database that this user may not read is 0. */
+export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config: Config): Promise<DiskUsers> {
+  const mounts = await readMounts();
+  const dataDirs = await filterByDevice(await listEtcdDirectories(config), device);
+  const databaseSizes = await Promise.all(dataDirs.map((dataDir) => readSize(join(dataDir, 'member/snap/db'))));
+  const [kubeletPath] = await filterByDevice(await listKubeletPaths(mounts), device);
+  const own = kubeletPath === undefined ? [] : ownDirectoriesBeside(kubeletPath, config, mounts);
+  return {
+    etcd: dataDirs.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) },
+    kubelet: kubeletPath === undefined ? undefined : { freeWithoutUs: freeBytes + (await readTotalSize(own, mounts)) },
+  };
+}
+
+/** Includes members of other clusters, which a full disk stops too. */
+async function listEtcdDirectories({ clusters }: Config): Promise<string[]> {
+  const instances = await listRunningInstances(AbortSignal.timeout(DETECTION_TIMEOUT_MS)).catch(() => []);
+  const running = instances.flatMap(({ effective: { readAt } }) => [readAt?.dataDir, readAt?.walDir]);
+  const configured = Object.values(clusters).map(({ dataDir }) => dataDir);
+  return [...running, ...configured, ...KNOWN_DATA_DIRS].filter((path) => path !== undefined);
+}
+
+async function listKubeletPaths(mounts: readonly Mount[]): Promise<string[]> {
+  const isNode = (await readDevice(KUBELET_DIRECTORY)) !== undefined;
+  const inPod = mounts.filter(({ source }) => KUBELET_SOURCE.test(source)).map(({ path }) => path);
+  return isNode ? [KUBELET_DIRECTORY, ...IMAGE_DIRECTORIES, ...inPod] : inPod;
+}
+
+/** Uses the mount table, because a store on another disk may hang. */
+function ownDirectoriesBeside(path: string, { stores, clusters, stateDir }: Config, mounts: readonly Mount[]): string[] {
+  const storePaths = Object.values(stores).flatMap((store) => (store.type === 'local' ? store.path : []));
+  const changesPaths = Object.values(clusters).map((cluster) => changesRoot({ stateDir }, cluster));
+  const device = mountOf(path, mounts)?.device;
+  const beside = [...new Set([stateDir, ...storePaths, ...changesPaths])].filter((own) => mountOf(own, mounts)?.device === device);
+  return beside.filter((own) => !beside.some((outer) => outer !== own && isWithin(own, outer)));
+}
+
+async function filterByDevice(paths: readonly string[], device: number): Promise<string[]> {
+  const devices = await Promise.all(paths.map(readDevice));
+  return paths.filter((_, index) => devices[index] === device);
+}
+
+/** Below a directory that only etcd's user may enter, that directory stands in. */
+async function readDevice(path: string): Promise<number | undefined> {
+  try {
+    return (await stat(path)).dev;
+  } catch (error) {
+    return isErrno(error, 'EACCES') && dirname(path) !== path ? readDevice(dirname(path)) : undefined;
+  }
+}
+
+async function readTotalSize(paths: readonly string[], mounts: readonly Mount[]): Promise<number> {
+  let bytes = 0;
+  for (const path of paths) {
+    const entries = await readdir(path, { withFileTypes: true }).catch(() => []);
+    for (const entry of entries) {
+      const inner = join(path, entry.name);
+      const isOtherDisk = entry.isDirectory() && mountOf(inner, mounts)?.device !== mountOf(path, mounts)?.device;
+      if (isOtherDisk) continue;
+      bytes += entry.isDirectory() ? await readTotalSize([inner], mounts) : await readSize(inner);
+    }
+  }
+  return bytes;
+}
+
+async function readSize(path: string): Promise<number> {
+  return (await lstat(path).catch(() => undefined))?.size ?? 0;
+}

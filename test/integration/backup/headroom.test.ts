@@ -1,0 +1,193 @@
+// @programs etcd-3.6 versitygw
+/** etcd and etcd-warden share a small disk, which is a tmpfs in the member's own mount namespace. */
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { program } from '../../../tools/programs.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { until } from '../../support/processes.ts';
+import { product, type ProductOptions } from '../../support/product.ts';
+import { runWarden, startDaemon, WARDEN } from '../../support/run-warden.ts';
+import { startGateway } from '../../support/stores/s3-gateway.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+import { canMount } from '../store/run-child.ts';
+
+const MIB = 2 ** 20;
+const DISK_MIB = 600;
+/** On this disk, 120 MiB stay free for the WAL, and the database has a little more than 4 MiB. */
+const HEADROOM_MIB = 124;
+
+let cluster: Cluster;
+let volume: string;
+/** Holds the store and the state directory, on etcd's disk. */
+let own: string;
+let enter: string;
+
+function script(line: string): string {
+  const path = join(temporaryDirectory('script'), 'run');
+  writeFileSync(path, `#!/bin/sh\n${line}\n`, { mode: 0o755 });
+  return path;
+}
+
+/** Returns a program that runs etcd-warden where the disk is mounted. */
+const inNamespace = (wrapper = ''): string => script(`exec ${enter} ${wrapper} '${process.execPath}' '${WARDEN}' "$@"`);
+const fromOutside = (path: string): string => `/proc/${cluster.members[0]!.pid}/root${path}`;
+
+function readFreeMib(): number {
+  const { bavail, bsize } = statfsSync(fromOutside(volume));
+  return (bavail * bsize) / MIB;
+}
+
+function leaveFree(mib: number): void {
+  const ballast = fromOutside(join(volume, 'other-files'));
+  const surplus = (readFreeMib() - mib) * MIB;
+  if (surplus >= 0) appendFileSync(ballast, Buffer.alloc(surplus));
+  else truncateSync(ballast, statSync(ballast).size + surplus);
+}
+
+/** @param wrapper a command that starts etcd-warden in further namespaces */
+function configure(more: Partial<ProductOptions> = {}, wrapper = '') {
+  const options = { stateDir: join(own, 'state'), ...more.options };
+  const clusterOptions = { retention: { keepLast: 24 }, ...more.clusterOptions };
+  const { configPath, disk } = product({ directory: temporaryDirectory('config'), cluster, ...more, options, clusterOptions });
+  writeFileSync(configPath, readFileSync(configPath, 'utf8').replace(disk, join(own, 'backups')));
+  return (...args: string[]) => runWarden([...args, '--config', configPath], { program: inNamespace(wrapper) });
+}
+
+describe.runIf(canMount)("on etcd's disk", () => {
+  beforeAll(async () => {
+    volume = temporaryDirectory('volume');
+    own = join(volume, 'warden');
+    const mounted = `mount -t tmpfs -o size=${DISK_MIB}m,mode=700 none "$0" && exec "$@"`;
+    const etcd = script(`exec unshare -rm sh -c '${mounted}' '${volume}' '${program('etcd', '3.6')}' "$@"`);
+    cluster = await startCluster({ minor: '3.6', members: 1, programs: { etcd, etcdctl: program('etcdctl', '3.6') }, dataDir: volume });
+    await cluster.fill({ keys: 400, valueBytes: 10_000, compressible: false });
+    enter = `nsenter -t ${cluster.members[0]!.pid} -U -m --preserve-credentials --`;
+  });
+  afterAll(() => cluster?.stop());
+  beforeEach(() => {
+    rmSync(fromOutside(own), { recursive: true, force: true });
+    mkdirSync(fromOutside(own));
+  });
+
+  test('rules that will not fit are reported in advance; then the store fails, and etcd keeps its room', async () => {
+    const warden = configure();
+    const metrics = join(temporaryDirectory('metrics'), 'warden.prom');
+    leaveFree(HEADROOM_MIB + 9);
+    const first = await warden('run', '--once', '--metrics-file', metrics);
+    expect(first.code, first.stdout).toBe(0);
+    expect(first.stdout).toMatch(/warning +store disk .* will run short of space: its rules \(keepLast 24\) keep about 24 backups/);
+    expect(readFileSync(metrics, 'utf8')).toMatch(/^etcd_warden_finding\{.*code="store-filling".*\} 1$/m);
+    expect((await warden('status', '--json')).stdout).toContain('"store-filling"');
+
+    const refused = await warden('backup', '--prune');
+    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("must stay free for etcd's WAL and a defragmentation") });
+    expect(readFreeMib()).toBeGreaterThan(HEADROOM_MIB);
+    leaveFree(HEADROOM_MIB);
+    const { stdout } = await warden('doctor', '--json');
+    for (const code of ['store-filling', 'store-refuses']) expect(stdout).toContain(`"${code}"`);
+
+    expect((await configure({ options: { diskHeadroom: '1MiB' }, clusterOptions: { retention: { keepLast: 9 } } })('backup')).code).toBe(0);
+    expect((await warden('status', '--json')).stdout).not.toContain('"store-filling"');
+  });
+
+  test('a first backup that turns out too large is not kept', async () => {
+    leaveFree(HEADROOM_MIB + 2);
+    expect(await configure()('backup')).toMatchObject({ code: 1, stderr: expect.stringContaining('must stay free') });
+    expect(readFreeMib()).toBeGreaterThan(HEADROOM_MIB + 1);
+  });
+
+  test('a bucket goes on getting backups, although their spool is on the disk of the full store', async () => {
+    const gateway = await startGateway();
+    onTestFinished(() => gateway.stop());
+    await gateway.createBucket('backups');
+    const warden = configure({ s3: { gateway, bucket: 'backups' } });
+    leaveFree(HEADROOM_MIB + 11);
+    expect((await warden('backup', '--json')).json()).toMatchObject({
+      outcome: 'partial',
+      stores: [
+        { store: 'disk', error: { code: 'disk-full' } },
+        { store: 's3', outcome: 'stored' },
+      ],
+    });
+    expect((await warden('copy', '--missing')).stdout).toContain('must stay free');
+  });
+
+  test('a drill does not start if it would take the headroom', async () => {
+    const warden = configure({ clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.6') } } });
+    leaveFree(300);
+    expect((await warden('backup')).code).toBe(0);
+    expect((await warden('drill', '--json')).stdout).toMatch(/inconclusive[^]*must stay free for etcd's WAL/);
+  });
+
+  test('the spool of a killed pod is named while it may be in use, and removed once it is idle', async () => {
+    const warden = configure();
+    leaveFree(HEADROOM_MIB + 25);
+    expect((await warden('backup')).code).toBe(0);
+    const leftover = fromOutside(join(own, 'backups/.tmp/warden-1-1-00000000-000000000000'));
+    writeFileSync(leftover, Buffer.alloc(20 * MIB));
+    const blocked = await warden('backup', '--prune');
+    expect(blocked.stderr).toContain('temporary files of other runs hold 20');
+    expect(blocked.stderr).not.toContain('fewer backups');
+    const idleSince = new Date(Date.now() - 20 * 60_000);
+    utimesSync(leftover, idleSince, idleSince);
+    expect((await warden('backup')).code).toBe(0);
+    expect(existsSync(leftover)).toBe(false);
+  });
+
+  test("a pod does not push the kubelet's disk below 15 %, but goes on if other data has", async () => {
+    // As in a pod, etcd's process is not visible, and a file is mounted from the kubelet's directory.
+    const hosts = join(own, 'pods/1234/etc-hosts');
+    mkdirSync(fromOutside(join(hosts, '..')), { recursive: true });
+    writeFileSync(fromOutside(hosts), '');
+    const warden = configure({}, `unshare -mpf --kill-child --mount-proc sh -c 'mount --bind ${hosts} /etc/hosts && exec "$@"' sh`);
+    leaveFree(0.15 * DISK_MIB - 1);
+    expect((await warden('backup')).code).toBe(0);
+    leaveFree(0.15 * DISK_MIB + 3);
+    expect((await warden('backup')).stderr).toContain('the kubelet may evict pods below 15 %');
+  });
+
+  test('the change log pauses before the headroom, and catches up when there is room', async () => {
+    leaveFree(HEADROOM_MIB + 60);
+    const main = { endpoints: cluster.endpoints, changes: { keep: '1d', every: '1s' }, retention: { keepDaily: 7 } };
+    const config = { clusters: { main }, stores: { disk: { type: 'local', path: join(own, 'backups') } }, stateDir: join(own, 'state') };
+    await using daemon = await startDaemon(config, { program: inNamespace() });
+    const untilLogged = (pattern: RegExp): Promise<unknown> =>
+      until(
+        () => pattern.test(daemon.output()),
+        () => daemon.output(),
+      );
+    await untilLogged(/"lineage":.*recording the change log|recording the change log.*"lineage":/);
+    expect(daemon.output()).toContain('keeps only 1 of the 24 backups of a day');
+
+    leaveFree(HEADROOM_MIB - 10);
+    // A segment that is already open may still take a change.
+    await until(
+      async () => {
+        await cluster.etcdctl(['put', 'trigger', 'value']);
+        return daemon.output().includes('cannot record the change log');
+      },
+      () => daemon.output(),
+    );
+    await cluster.etcdctl(['put', 'while-full', 'value']);
+    expect(daemon.output()).toContain("must stay free for etcd's WAL");
+
+    leaveFree(HEADROOM_MIB + 60);
+    const listChanges = () => runWarden(['changes', '--since', '1h', '--config', daemon.configFile], { program: inNamespace() });
+    await until(
+      async () => (await listChanges()).stdout.includes('while-full'),
+      () => daemon.output(),
+    );
+  });
+});
