@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** Checks the restore plan that the CLI prints, mostly for seeded backups that need no etcd. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -153,6 +153,7 @@ describe('restore --plan', () => {
   });
 
   test('shows what would be refused, also in text output', async () => {
+    mkdirSync(join(directory, 'nested/member'), { recursive: true });
     const args = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
     const { code, text } = await call(...args, '--data-dir', directory, '--plan');
     expect(code).toBe(0);
