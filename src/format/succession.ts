@@ -43,6 +43,7 @@ export const SUCCESSION_FIELDS: Fields<Succession> = {
   successor: hexId,
   time,
   host: text,
+  statefulSet: optional(text),
   source: record<Succession['source']>({ kind: name, revision: decimal, backup: optional(id), time: optional(time) }),
   revision: decimal,
   members: list(

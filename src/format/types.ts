@@ -282,6 +282,8 @@ export interface Succession {
   /** When the successor began to run, by the clock of `host`. */
   readonly time: string;
   readonly host: string;
+  /** `NAMESPACE/NAME` if the successor runs in pods. `host` is then only where the operator ran kubectl. */
+  readonly statefulSet?: string;
   readonly source: {
     /** `disk`, `changes`, `backup` or `file`. Readers accept other kinds. */
     readonly kind: string;

@@ -48,23 +48,27 @@ export async function writeRecords(journal: BuiltCluster, access: ClusterAccess,
   return [`cluster ${successor} supersedes cluster ${successions.map(({ predecessor }) => predecessor).join(' and ')}`];
 }
 
-/** A resume can add a cluster that the operator has declared lost. */
-export function addSuccessions(journal: BuiltCluster, cluster: string, now: Date): void {
+/**
+ * A resume can add a cluster that the operator has declared lost.
+ * @param statefulSet `NAMESPACE/NAME`, for a recovery in pods
+ */
+export function addSuccessions(journal: BuiltCluster, cluster: string, now: Date, statefulSet?: string): void {
   const recorded = journal.successions ?? [];
   const isNew = ({ predecessor }: Succession): boolean => recorded.every((each) => each.predecessor !== predecessor);
-  journal.successions = [...recorded, ...successionsFor(journal, cluster, now).filter(isNew)];
+  journal.successions = [...recorded, ...successionsFor(journal, cluster, now, statefulSet).filter(isNew)];
 }
 
-function successionsFor(journal: BuiltCluster, cluster: string, now: Date): Succession[] {
+function successionsFor(journal: BuiltCluster, cluster: string, now: Date, statefulSet: string | undefined): Succession[] {
   const { clusters, source, lost } = journal.rebuild;
   const successor = recordedIn(journal, 'successor');
   const { revision, raisedFrom = revision } = recordedIn(journal, 'restoreRecord');
   const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
   const members = new Map(clusters.map(({ clusterId }) => [clusterId, allMembersOf(clusters, clusterId).map(listedOf)]));
+  const place = statefulSet === undefined ? {} : { statefulSet };
   return [...members].flatMap(([predecessor, listed]) =>
     predecessor === undefined
       ? []
-      : newSuccession({ cluster, predecessor, successor, source: origin, revision, members: listed, lost }, now),
+      : newSuccession({ cluster, predecessor, successor, source: origin, revision, members: listed, lost, ...place }, now),
   );
 }
 

@@ -7,7 +7,10 @@ import { newId } from '../format/ids.ts';
 import { sanitizeText } from '../format/manifest.ts';
 import { SUCCESSION_SCHEMA, type Succession, validateSuccession } from '../format/succession.ts';
 
-export interface Recovery extends Pick<Succession, 'cluster' | 'predecessor' | 'successor' | 'source' | 'revision' | 'lost'> {
+export interface Recovery extends Pick<
+  Succession,
+  'cluster' | 'statefulSet' | 'predecessor' | 'successor' | 'source' | 'revision' | 'lost'
+> {
   /** The members of the predecessor. */
   readonly members: readonly ListedMember[];
 }

@@ -32,5 +32,7 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
 }
 
 export function howToRecover(backupId: string): string {
-  return `run \`${command('etcd-warden', 'recover', backupId)}\` on an etcd host, or with --statefulset for pods`;
+  const recover = command('etcd-warden', 'recover', backupId);
+  // Only the first command gets the flags of this run: a workstation lacks the configuration file of a pod.
+  return `run \`${recover}\` on an etcd host, or for pods \`${recover} --statefulset NAMESPACE/NAME\``;
 }

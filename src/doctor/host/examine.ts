@@ -10,7 +10,7 @@ import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { readOpenJournals } from '../../platform/recovery-journal.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
-import { statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
 import { findLocalMembers } from '../local-members.ts';

@@ -44,3 +44,18 @@ test('a contest that is not recorded says that retention continues', () => {
   expect(titles({ records: [record], uncertain: [record.id] })).toContain('retention continues');
   expect(titles({ records: [{ ...record, contested: true }] })).not.toContain('retention continues');
 });
+
+const podMembers = sampleSuccession().members.map((member, n) => ({ ...member, peerUrls: [`http://etcd-${n}.peers.shop.svc:2380`] }));
+
+test.each([
+  ['names its StatefulSet', { statefulSet: 'shop/etcd' }],
+  ['is from an older release', { members: podMembers }],
+])('no pod is told to join the workstation, or to undo there, if the record %s', (_, fields) => {
+  const record = sampleSuccession({ host: 'workstation', ...fields });
+  const recoveriesFor = (state: Partial<SuccessionState>): string[] | null =>
+    JSON.stringify(evaluateSuccession({ ...nothing, records: [record], ...state }, true)).match(/etcd-warden recover[^"]*/g);
+  const inPods = 'etcd-warden recover --statefulset shop/etcd';
+  expect(recoveriesFor({ sides: [side('a', 2)] })).toEqual([inPods]);
+  expect(recoveriesFor({ clusterId: 'b', sides: [side('b', 1)], voters: { now: 1, before: 3 } })).toEqual([inPods]);
+  expect(recoveriesFor({ clusterId: 'b', sides: [side('b', 1)], records: [{ ...record, withdrawn: true }] })).toEqual([`${inPods} --undo`]);
+});

@@ -12,8 +12,14 @@ import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { disputeFinding, namesOf } from './dispute.ts';
+import { recoverInPods, rejoinPodsSteps, statefulSetAt, statefulSetOf } from './succession-pods.ts';
 
 const SELECTION_CODES: ReadonlySet<Finding['code']> = new Set(['no-backup', 'generation-unaccepted', 'writes-left-behind'] as const);
+
+const POD_REMEDY = remedyWithNote(
+  'Save what was written to the superseded cluster, then replace or stop its pods.',
+  '`etcd-warden doctor` prints the commands: docs/recovery-statefulset.md.',
+);
 
 export function evaluateSuccession(state: SuccessionState, hasStore: boolean): Finding[] {
   const { disputes = [] } = state;
@@ -62,9 +68,14 @@ export function deferToSuccession(findings: readonly Finding[], view: ClusterVie
 
 /** Its key cannot be read, usually because only configured endpoints receive the password. */
 function unidentified(finding: Finding, endpoint: string): Finding {
+  const pods = statefulSetAt([endpoint]);
+  const join =
+    pods === undefined
+      ? '`etcd-warden recover --join HOST` on the members of this cluster'
+      : `\`${command('etcd-warden', 'recover', '--statefulset', pods)}\``;
   const remedy = remedyWithNote(
     `Find out whether the cluster at ${endpoint} was recovered from this one.`,
-    'If it was, run `etcd-warden recover --join HOST` on the members of this cluster. Replace that member only if it was not.',
+    `If it was, run ${join}. Replace that member only if it was not.`,
   );
   const step: Step = {
     title: `find out whether the cluster at ${endpoint} was recovered from this one`,
@@ -83,23 +94,30 @@ function superseded(state: SuccessionState, side: Side, winner: string, hasStore
   const { clusterId } = side;
   const own = state.records.find((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
   const lost = own ?? state.records.findLast((each) => each.predecessor === clusterId && winnerOf(each) === each.successor)!;
-  const recovery = `the recovery on ${lost.host} at ${lost.time}`;
+  const recovery = recoveryText(lost);
   const why = own === undefined ? `since ${recovery}` : `because ${recovery} was ${own.withdrawn === true ? 'undone' : 'overruled'}`;
   const winning = state.sides.find((each) => each.clusterId === winner);
   const isOwn = clusterId === state.clusterId;
-  const ways = own === undefined ? joinSteps(state, side, winner) : undoSteps(side, own);
+  const pods = statefulSetOf(lost);
+  const ownPods = statefulSetAt(side.members.map(({ endpoint }) => endpoint));
+  const ways = own === undefined ? joinSteps(state, side, winner, pods) : undoSteps(side, own);
   return {
     code: isOwn ? 'cluster-superseded' : 'superseded-running',
     subject: namesOf(side),
     measured: `cluster ${clusterId} runs on ${namesOf(side)}, but is superseded by cluster ${winner} ${why}`,
+    ...(pods !== undefined && POD_REMEDY),
     evidence: [clusterId, winner].map((id) => writesText(state, id)),
-    steps: [saveStep(side, hasStore), ...ways, ...(isOwn && winning === undefined ? goneSteps(state, winner) : [])],
+    steps: [saveStep(side, hasStore), ...ways, ...(isOwn && winning === undefined ? goneSteps(state, winner, ownPods) : [])],
     isFinal: true,
   };
 }
 
+function recoveryText({ statefulSet, host, time }: Succession): string {
+  return `the recovery ${statefulSet === undefined ? `on ${host}` : `of the StatefulSet ${statefulSet}`} at ${time}`;
+}
+
 /** The backups of the cluster that is gone have the newest data, so they come first. */
-function goneSteps({ clusterId, stored }: SuccessionState, winner: string): Step[] {
+function goneSteps({ clusterId, stored }: SuccessionState, winner: string, pods: string | undefined): Step[] {
   const newest = stored?.[winner];
   const remaining =
     newest === undefined
@@ -112,10 +130,14 @@ function goneSteps({ clusterId, stored }: SuccessionState, winner: string): Step
     decision: true,
   };
   if (newest === undefined) return [keep];
+  const title = `only if cluster ${winner} is permanently gone: recover its data from backup ${newest.backupId}`;
+  const args = [...newest.args, '--lost', winner];
+  const answer = 'what this cluster would lose, then a question';
+  if (pods !== undefined) return [{ title, ...recoverInPods(pods, ...args), answer, decision: true }, keep];
   const recover: Step = {
-    title: `only if cluster ${winner} is permanently gone: recover its data from backup ${newest.backupId}, on the host of one member`,
-    commands: [command('etcd-warden', 'recover', ...newest.args, '--lost', winner)],
-    answer: 'what this cluster would lose, then a question',
+    title: `${title}, on the host of one member`,
+    commands: [command('etcd-warden', 'recover', ...args)],
+    answer,
     notes: ['make sure that its hosts stay off, and add their members to --lost. For pods, add --statefulset NAMESPACE/NAME'],
     decision: true,
   };
@@ -128,7 +150,7 @@ function contested(state: SuccessionState, rivals: readonly string[], hasStore: 
   const cause =
     disputed === undefined
       ? `clusters ${rivals.join(' and ')} both come from recoveries of the same cluster`
-      : `cluster ${disputed.predecessor} ${kept} its quorum during the recovery on ${disputed.host} at ${disputed.time}`;
+      : `cluster ${disputed.predecessor} ${kept} its quorum during ${recoveryText(disputed)}`;
   const running = state.sides.filter(({ clusterId }) => rivals.includes(clusterId));
   // Retention sees only the records, so it does not know of an uncertain contest or of two running successors.
   const isProtected = state.records.some((each) => winnerOf(each) === undefined);
@@ -160,18 +182,11 @@ function contested(state: SuccessionState, rivals: readonly string[], hasStore: 
 
 function fewerVoters({ clusterId, records }: SuccessionState, { now, before }: NonNullable<SuccessionState['voters']>): Finding {
   const own = records.findLast(({ successor }) => successor === clusterId);
-  const join = own === undefined ? [] : [`on each old member that comes back:\n${command('etcd-warden', 'recover', '--join', own.host)}`];
   return {
     code: 'fewer-voters',
     measured: `the cluster has ${now} ${now === 1 ? 'voter' : 'voters'}, but had ${before} before it was ${own === undefined ? 'restored' : 'recovered'}`,
     steps: [
-      {
-        title: `add members until the cluster has ${before} voters`,
-        where: 'the other hosts',
-        commands: [],
-        notes: [...join, 'for a new host, see docs/replace.md'],
-        decision: true,
-      },
+      growStep(own, before),
       {
         title: 'only if the smaller cluster is intended: accept its size',
         commands: [command('etcd-warden', 'accept-cluster', '--voters', String(now))],
@@ -181,6 +196,19 @@ function fewerVoters({ clusterId, records }: SuccessionState, { now, before }: N
     ],
     isFinal: true,
   };
+}
+
+function growStep(own: Succession | undefined, voters: number): Step {
+  const step = { title: `add members until the cluster has ${voters} voters`, commands: [], decision: true };
+  const pods = own && statefulSetOf(own);
+  if (pods !== undefined)
+    return {
+      ...step,
+      ...recoverInPods(pods),
+      notes: ['it adds an existing pod that is no member. For more pods, follow the scaling procedure of your chart'],
+    };
+  const join = own === undefined ? [] : [`on each old member that comes back:\n${command('etcd-warden', 'recover', '--join', own.host)}`];
+  return { ...step, where: 'the other hosts', notes: [...join, 'for a new host, see docs/replace.md'] };
 }
 
 function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {
@@ -193,7 +221,8 @@ function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {
   };
 }
 
-function joinSteps({ sides, records }: SuccessionState, side: Side, winner: string): Step[] {
+function joinSteps({ sides, records }: SuccessionState, side: Side, winner: string, pods: string | undefined): Step[] {
+  if (pods !== undefined) return rejoinPodsSteps(side, winner, pods);
   const [member] = sides.find(({ clusterId }) => clusterId === winner)?.members ?? [];
   const isOneHost = areLocal([...side.members, ...(member === undefined ? [] : [member])].map(({ endpoint }) => endpoint));
   // A member that this host reaches on the loopback address has another address for the other hosts.
@@ -214,11 +243,13 @@ function joinSteps({ sides, records }: SuccessionState, side: Side, winner: stri
   }));
 }
 
-function undoSteps(side: Side, { host }: Succession): Step[] {
+function undoSteps(side: Side, record: Succession): Step[] {
+  const title = `undo the recovery that created cluster ${side.clusterId}`;
+  const pods = statefulSetOf(record);
+  if (pods !== undefined) return [{ title, ...recoverInPods(pods, '--undo') }];
+  const { host } = record;
   const where = side.members.length > 1 ? `each host of ${namesOf(side)}, and on ${host} last` : host;
-  return [
-    { title: `undo the recovery that created cluster ${side.clusterId}`, where, commands: [command('etcd-warden', 'recover', '--undo')] },
-  ];
+  return [{ title, where, commands: [command('etcd-warden', 'recover', '--undo')] }];
 }
 
 /** The count includes the few keys that etcd-warden writes itself. */

@@ -1,7 +1,8 @@
 /** Detects how the members' hosts run etcd, as far as this host shows it. */
 import { hex } from '../../etcd/ids.ts';
 import { type DetectedPlatform, detectPlatform } from '../../platform/platform.ts';
-import { readOwnNamespace, statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
+import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import type { CheckContext } from '../types.ts';

@@ -1,6 +1,7 @@
 /** Replaces a member that is a pod of a StatefulSet, where all pods have the same settings. */
 import { podWithPeerUrl, type SidecarPod } from '../../platform/sidecar/pod.ts';
-import { kubectlFor, statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
+import { kubectlFor } from '../../platform/statefulset/hosts.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceState } from './types.ts';

@@ -2,7 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { viaKubectlExec, readOwnNamespace, planCommand, statefulSetOfUrls } from './hosts.ts';
+import { viaKubectlExec, readOwnNamespace, planCommand } from './hosts.ts';
+import { statefulSetOfUrls } from './pod-urls.ts';
 
 describe('member addresses identify a StatefulSet', () => {
   test.each([

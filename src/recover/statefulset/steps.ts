@@ -11,6 +11,7 @@ import { findOvertaker, needsNewPvc } from '../decide/pods/volumes.ts';
 import { Refusal } from '../decide/refusal.ts';
 import { successorOf } from '../rebuild.ts';
 import type { RecoveryStep, StepWork } from '../run/runner.ts';
+import { unitOf } from '../../platform/statefulset/read.ts';
 import { addSuccessions } from '../succession.ts';
 import { isPaused, labelOf, setPaused } from './gitops.ts';
 import type { Helper } from './helpers.ts';
@@ -159,7 +160,7 @@ async function restore(journal: PodJournal, run: PodRun): Promise<readonly StepN
   journal.oldData[journal.builder] = built.oldData;
   journal.olderVersions = built.olderVersions;
   noteSetAside(journal, journal.builder, built.setAside);
-  addSuccessions(journal, journal.cluster, run.now());
+  addSuccessions(journal, journal.cluster, run.now(), unitOf(run.set));
   return built.notes;
 }
 
@@ -225,7 +226,7 @@ async function check(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
 
 async function record(journal: PodJournal, run: PodRun): Promise<StepNote[]> {
   const { helpers, store } = run;
-  addSuccessions(journal, journal.cluster, run.now());
+  addSuccessions(journal, journal.cluster, run.now(), unitOf(run.set));
   await store.save(journal);
   const { ownKeyCount, notes } = await helpers.run(await helpers.spare(), 'record', journal);
   journal.ownKeyCount = ownKeyCount;

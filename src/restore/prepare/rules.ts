@@ -2,7 +2,8 @@
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { kubectlFor, statefulSetOfUrls } from '../../platform/statefulset/hosts.ts';
+import { kubectlFor } from '../../platform/statefulset/hosts.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import type { CheckOptions } from '../../restore-build/directory/check.ts';
 import { refused } from '../../restore-build/errors.ts';
 import { fewerMembersNotes } from '../../restore-build/targets.ts';
