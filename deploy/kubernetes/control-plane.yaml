@@ -4,6 +4,9 @@
 # Also set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
 #
+# Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
+# cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
+#
 # Rendered from the chart in deploy/helm, for installations without Helm.
 ---
 apiVersion: v1
@@ -113,6 +116,7 @@ spec:
           # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
           resources:
             limits:
+              cpu: "1"
               memory: 512Mi
             requests:
               cpu: 50m

@@ -4,6 +4,7 @@
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the endpoints, and create a Secret:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
+# If etcd has a password, add --from-file=etcd-password, and give clusters.main `user: root` and `passwordFile: /etc/etcd-tls/etcd-password`.
 #
 # Rendered from the chart in deploy/helm, for installations without Helm.
 ---
@@ -99,9 +100,10 @@ spec:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
-              # The limit is enough for a database of 8 GiB (docs/benchmarks.md).
+              # The memory is enough for a database of 8 GiB (docs/benchmarks.md). A ResourceQuota can demand both limits.
               resources:
                 limits:
+                  cpu: "1"
                   memory: 512Mi
                 requests:
                   cpu: 250m

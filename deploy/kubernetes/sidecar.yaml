@@ -3,6 +3,10 @@
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
+# If etcd has a password, add --from-file=etcd-password to the Secret etcd-warden, and `user: root` to clusters.main.
+#
+# Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
+# cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 #
 # Rendered from the chart in deploy/helm, for installations without Helm.
 ---
@@ -136,6 +140,7 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             limits:
+              cpu: "2"
               memory: 2Gi
             requests:
               cpu: 500m
@@ -231,6 +236,7 @@ spec:
           # The limit is enough for the daemon and a backup (docs/benchmarks.md). Beyond the limit, the container restarts.
           resources:
             limits:
+              cpu: "1"
               memory: 1Gi
             requests:
               cpu: 50m

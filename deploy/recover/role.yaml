@@ -30,6 +30,10 @@ rules:
   - apiGroups: ['']
     resources: [pods/log, events]
     verbs: [get, list]
+  # Optional: the helper pods lower their CPU limits to fit a quota.
+  - apiGroups: ['']
+    resources: [resourcequotas]
+    verbs: [list]
   # Optional: an etcd-warden workload in the namespace provides its image and its stores.
   - apiGroups: [apps]
     resources: [deployments]

@@ -1,5 +1,9 @@
 # Adds etcd-warden to the pods of Bitnami's etcd chart, which restart one at a time. See docs/sidecar.md.
+# Run the check first: a member whose new pod is rejected, or fits on no node, stays down.
+#   sh check.sh NAMESPACE STATEFULSET
 #   helm upgrade etcd CHART --version INSTALLED_VERSION --reuse-values --values bitnami-values.yaml
+# Where etcd is a subchart, as in Milvus and APISIX, Helm ignores these values unless they are below `etcd:`:
+#   { echo etcd:; sed 's/^/  /' bitnami-values.yaml; } > subchart-values.yaml
 
 # EDIT only this block. The endpoints, the certificates and the root password follow from the release's own values.
 etcdWarden:
@@ -14,6 +18,8 @@ etcdWarden:
   # Options of the cluster (docs/configuration.md). They take precedence over those that follow from the release.
   cluster:
     retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
+    # Backups reach the bucket unencrypted, with every secret in etcd, unless you set a public key from age-keygen.
+    # encryption: { recipients: [age1...] }
     # A drill needs an etcd binary, which the image lacks.
     drill: { schedule: 'off' }
 
@@ -34,9 +40,11 @@ sidecars:
       readOnlyRootFilesystem: true
       capabilities: { drop: [ALL] }
       seccompProfile: { type: RuntimeDefault }
+    # A ResourceQuota can demand both limits, and equal requests keep a Guaranteed pod Guaranteed. For other pods, you can lower
+    # the requests to 50m and 256Mi.
     resources:
-      requests: { cpu: 50m, memory: 256Mi }
-      limits: { memory: 1Gi }
+      requests: { cpu: 500m, memory: 1Gi }
+      limits: { cpu: 500m, memory: 1Gi }
     volumeMounts:
       - { name: etcd-warden-config, mountPath: /etc/etcd-warden, readOnly: true }
       - { name: etcd-warden-secrets, mountPath: /etc/secrets, readOnly: true }
@@ -58,7 +66,7 @@ extraVolumes:
             name: '{{ include "etcd.secretName" . }}'
             optional: true
             items:
-              - key: '{{ include "etcd.secretPasswordKey" . }}'
+              - key: '{{ and .Values.auth.rbac.existingSecret .Values.auth.rbac.existingSecretPasswordKey | default "etcd-root-password" }}'
                 path: etcd-password
   - name: etcd-warden-tls
     secret:
@@ -72,7 +80,7 @@ extraVolumes:
 extraDeploy:
   - |
     {{- $name := include "common.names.fullname" . }}
-    {{- $namespace := include "common.names.namespace" . }}
+    {{- $namespace := .Values.namespaceOverride | default .Release.Namespace }}
     {{- $service := printf "%s-headless" $name | trunc 63 | trimSuffix "-" }}
     {{- $endpoints := list }}
     {{- range $ordinal := until (int .Values.replicaCount) }}

@@ -20,6 +20,8 @@ data:
         # EDIT: remove this for an etcd without a password. The password is `etcd-password` in the Secret etcd-warden.
         user: root
         retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
+        # EDIT: backups reach the bucket unencrypted, with every secret in etcd, unless you set a public key from age-keygen.
+        # encryption: { recipients: [age1...] }
         # A drill needs an etcd binary, which the image lacks.
         drill: { schedule: 'off' }
     stores:

@@ -1,4 +1,6 @@
 # Adds etcd-warden to the pods of an existing etcd, which restart one at a time. See docs/sidecar.md.
+# Run the check first: a member whose new pod is rejected, or fits on no node, stays down.
+#   sh check.sh NAMESPACE etcd
 #   kubectl apply -f config.yaml
 #   kubectl patch statefulset etcd --patch-file patch.yaml
 spec:
@@ -25,9 +27,11 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
             seccompProfile: { type: RuntimeDefault }
+          # A ResourceQuota can demand both limits, and equal requests keep a Guaranteed pod Guaranteed. For other pods, you can lower
+          # the requests to 50m and 256Mi.
           resources:
-            requests: { cpu: 50m, memory: 256Mi }
-            limits: { memory: 1Gi }
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { cpu: 500m, memory: 1Gi }
           volumeMounts:
             - { name: etcd-warden-config, mountPath: /etc/etcd-warden, readOnly: true }
             - { name: etcd-warden-secrets, mountPath: /etc/secrets, readOnly: true }

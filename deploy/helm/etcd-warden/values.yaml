@@ -45,6 +45,8 @@ image:
 imagePullSecrets: []
 
 cronjob:
+  # Runs the Jobs on a control-plane node, with its certificates, for the Kubernetes cluster's own etcd. The `controlPlane` values apply.
+  onControlPlane: false
   # Number of retries after a retryable failure.
   retries: 2
   # Timeout for a run, including all retries.

@@ -199,12 +199,28 @@ describe('the API server', () => {
       for (const { kind, template } of pods) {
         const pod = { apiVersion: 'v1', kind: 'Pod', ...template, metadata: { ...template.metadata, name: 'tried' } };
         const restricted = apply(pod, '--dry-run=server', '--namespace=restricted');
-        if (kind === 'DaemonSet') {
+        if (kind === 'DaemonSet' || name === 'cronjob-kubeadm.yaml') {
           await expect(restricted).rejects.toThrow(/violates PodSecurity "restricted:latest": host namespaces.*hostPath/);
           await apply(pod, '--dry-run=server', '--namespace=privileged');
         } else await restricted;
       }
     });
+  });
+
+  test('admits the pods of all examples, and those with drills, under a ResourceQuota on limits', async () => {
+    await server.kubectl(['create', 'namespace', 'quota']);
+    await server.kubectl(['create', 'quota', 'compute', '--namespace=quota', '--hard=limits.cpu=4']);
+    // No controller runs here that would fill the status in.
+    const status = JSON.stringify({ status: { hard: { 'limits.cpu': '4' }, used: { 'limits.cpu': '0' } } });
+    await server.kubectl(['patch', 'quota', 'compute', '--namespace=quota', '--subresource=status', '--patch', status]);
+    const admit = async (...names: readonly string[]): Promise<string> => {
+      const manifests = (await Promise.all(names.map(renderOnce))).flatMap((each) => each.manifests);
+      const templates = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? []);
+      const items = templates.map(({ spec }, index) => ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: `tried-${index}` }, spec }));
+      return apply({ apiVersion: 'v1', kind: 'List', items }, '--dry-run=server', '--namespace=quota');
+    };
+    await expect(admit('sidecar with everything')).rejects.toThrow('must specify limits.cpu');
+    await admit(...readdirSync(join(CHART, 'examples')), 'deployment with everything');
   });
 
   checkSecurityOfJobs(() => server);

@@ -3,6 +3,9 @@
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
+#
+# Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
+# cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 mode: control-plane
 existingSecret: etcd-warden
 config:

@@ -5,6 +5,12 @@
 # Also set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
+# If etcd has a password, add --from-file=etcd-password to the Secret etcd-warden, and `user: root` to clusters.main.
+#
+# Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
+# cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
+#
+# To list the backups: etcd-warden list --cronjob NAMESPACE/etcd-warden. docs/tutorial-cronjob.md rehearses a restore.
 mode: cronjob
 existingSecret: etcd-warden
 etcdTls:

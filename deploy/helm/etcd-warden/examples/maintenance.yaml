@@ -4,6 +4,7 @@
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the endpoints, and create a Secret:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
+# If etcd has a password, add --from-file=etcd-password, and give clusters.main `user: root` and `passwordFile: /etc/etcd-tls/etcd-password`.
 mode: cronjob
 etcdTls:
   existingSecret: etcd-client-tls

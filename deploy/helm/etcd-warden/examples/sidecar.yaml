@@ -3,8 +3,19 @@
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
+# If etcd has a password, add --from-file=etcd-password to the Secret etcd-warden, and `user: root` to clusters.main.
+#
+# Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
+# cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 mode: sidecar
 existingSecret: etcd-warden
+# A ResourceQuota can demand a CPU limit for each container.
+resources:
+  requests: { cpu: 50m, memory: 256Mi }
+  limits: { cpu: '1', memory: 1Gi }
+sidecar:
+  resources:
+    limits: { cpu: '2' }
 config:
   stores:
     offsite:

@@ -2,8 +2,8 @@
 {{- define "etcd-warden.config" -}}
 {{- $mode := include "etcd-warden.mode" . -}}
 {{- $config := deepCopy .Values.config -}}
-{{- if and .Values.controlPlane.backupFiles (ne $mode "control-plane") -}}
-{{- fail "controlPlane.backupFiles needs mode=control-plane, whose pods run on the nodes that have the files" -}}
+{{- if and .Values.controlPlane.backupFiles (not (include "etcd-warden.isOnNode" .)) -}}
+{{- fail "controlPlane.backupFiles needs mode=control-plane or cronjob.onControlPlane=true, whose pods run on the nodes that have the files" -}}
 {{- end -}}
 {{- $known := include "etcd-warden.modeOptions" . | fromYaml -}}
 {{- $general := deepCopy .Values.clusterDefaults -}}
@@ -74,7 +74,7 @@
 {{- define "etcd-warden.modeOptions" -}}
 {{- $mode := include "etcd-warden.mode" . -}}
 {{- $known := dict -}}
-{{- if eq $mode "control-plane" -}}
+{{- if include "etcd-warden.isOnNode" . -}}
   {{- $platform := include "etcd-warden.platform" . | fromYaml -}}
   {{- $own := "https://127.0.0.1:2379" -}}
   {{- $files := dict -}}

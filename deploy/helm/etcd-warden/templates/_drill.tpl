@@ -33,7 +33,8 @@ initContainers:
 {{- define "etcd-warden.copying" -}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {{ include "etcd-warden.containerSecurity" . | nindent 2 }}
-resources: { requests: { cpu: 50m, memory: 32Mi }, limits: { memory: 128Mi } }
+{{- /* These add nothing to the pod's total, and meet the same quota and QoS class as the etcd-warden container. */}}
+resources: {{ include "etcd-warden.resources" (list . "32Mi" "128Mi") | nindent 2 }}
 volumeMounts: [{ name: drill-tools, mountPath: /drill }]
 {{- end -}}
 
@@ -41,5 +42,8 @@ volumeMounts: [{ name: drill-tools, mountPath: /drill }]
 {{- define "etcd-warden.resources" -}}
 {{- $root := index . 0 -}}
 {{- $limit := empty (include "etcd-warden.drillImage" $root) | ternary (index . 2) (($root.Values.drill).memory | default "3Gi") -}}
-{{- $root.Values.resources | default (dict "requests" (dict "cpu" "50m" "memory" (index . 1)) "limits" (dict "memory" $limit)) | toYaml -}}
+{{- $limits := dict "memory" $limit -}}
+{{- /* A ResourceQuota can demand a CPU limit. Beside etcd, an upgrade that added one could exceed a quota, and keep a member down. */ -}}
+{{- if ne (include "etcd-warden.mode" $root) "sidecar" }}{{ $_ := set $limits "cpu" "1" }}{{ end -}}
+{{- $root.Values.resources | default (dict "requests" (dict "cpu" "50m" "memory" (index . 1)) "limits" $limits) | toYaml -}}
 {{- end -}}

@@ -39,10 +39,15 @@ upgrade of a working release. Templates cannot read values.yaml, so files/defaul
 {{- /* Maps the chart values that this release does not use, or groups of them, to the reason. */ -}}
 {{- define "etcd-warden.unusedChartValues" -}}
 {{- $mode := include "etcd-warden.mode" . }}
-{{- range $group, $needed := dict "cronjob" "cronjob" "image.hasRunOnce" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "controlPlane" "control-plane" "networkPolicy.etcdFrom" "sidecar" }}
+{{- range $group, $needed := dict "cronjob" "cronjob" "image.hasRunOnce" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "networkPolicy.etcdFrom" "sidecar" }}
 {{- if ne $mode $needed }}
 {{ $group }}: it needs mode={{ $needed }}
 {{- end }}
+{{- end }}
+{{- if not (include "etcd-warden.isOnNode" .) }}
+controlPlane: it needs mode=control-plane
+{{- else if eq $mode "cronjob" }}
+controlPlane.changes: Jobs record no change log
 {{- end }}
 {{- if eq $mode "cronjob" }}
 networkPolicy.metricsFrom: Jobs serve no metrics
@@ -50,7 +55,7 @@ networkPolicy.metricsFrom: Jobs serve no metrics
 {{- if eq $mode "sidecar" }}
 stateSize: at a size limit, Kubernetes would evict the etcd pod
 {{- end }}
-{{- if and (eq $mode "control-plane") (not (contains "/etc/etcd-tls/" (include "etcd-warden.config" .))) }}
+{{- if and (include "etcd-warden.isOnNode" .) (not (contains "/etc/etcd-tls/" (include "etcd-warden.config" .))) }}
 etcdTls: the pods use the certificate of their node, unless config.clusters.NAME.tls names the files in /etc/etcd-tls
 {{- end }}
 {{- if not (include "etcd-warden.drillImage" .) }}

@@ -42,14 +42,8 @@ spec:
           {{- include "etcd-warden.account" $ | nindent 10 }}
           # This allows time to abort an upload or release the lock. If the pod is killed earlier, the next run cleans up.
           terminationGracePeriodSeconds: 60
-          securityContext: {{ include "etcd-warden.podSecurity" $ | nindent 12 }}
+          {{- include "etcd-warden.podAccess" $ | nindent 10 }}
           {{- include "etcd-warden.placement" $ | nindent 10 }}
-          {{- with $.Values.nodeSelector }}
-          nodeSelector: {{ toYaml . | nindent 12 }}
-          {{- end }}
-          {{- with $.Values.tolerations }}
-          tolerations: {{ toYaml . | nindent 12 }}
-          {{- end }}
           containers:
             - name: {{ $job.work }}
               image: {{ include "etcd-warden.image" $ }}
@@ -63,9 +57,11 @@ spec:
               terminationMessagePolicy: FallbackToLogsOnError
               {{- include "etcd-warden.env" $ | nindent 14 }}
               securityContext: {{ include "etcd-warden.containerSecurity" $ | nindent 16 }}
-              # The limit is enough for a database of 8 GiB (docs/benchmarks.md).
-              resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "memory" "512Mi")) | toYaml | nindent 16 }}
+              # The memory is enough for a database of 8 GiB (docs/benchmarks.md). A ResourceQuota can demand both limits.
+              resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "cpu" "1" "memory" "512Mi")) | toYaml | nindent 16 }}
               volumeMounts: {{ include "etcd-warden.volumeMounts" $ | nindent 16 }}
+                {{- include "etcd-warden.nodeVolumeMounts" $ | nindent 16 }}
           volumes: {{ include "etcd-warden.volumes" $ | nindent 12 }}
+            {{- include "etcd-warden.nodeVolumes" $ | nindent 12 }}
 {{- end }}
 {{- end }}

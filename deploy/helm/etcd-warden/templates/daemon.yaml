@@ -1,7 +1,6 @@
 {{- $mode := include "etcd-warden.mode" . }}
 {{- if has $mode (list "deployment" "control-plane") }}
 {{- $onNode := eq $mode "control-plane" }}
-{{- $platform := include "etcd-warden.platform" . | fromYaml }}
 apiVersion: apps/v1
 kind: {{ $onNode | ternary "DaemonSet" "Deployment" }}
 metadata:
@@ -30,29 +29,7 @@ spec:
     spec:
       {{- include "etcd-warden.account" . | nindent 6 }}
       terminationGracePeriodSeconds: 40
-      {{- if $onNode }}
-      # The node's own member listens on 127.0.0.1:2379.
-      hostNetwork: true
-      dnsPolicy: {{ .Values.controlPlane.dnsPolicy }}
-      securityContext:
-        # Only root can read the client key.
-        runAsUser: 0
-        runAsGroup: 0
-        seccompProfile: { type: RuntimeDefault }
-        {{- with .Values.controlPlane.seLinuxOptions }}
-        seLinuxOptions: {{ toYaml . | nindent 10 }}
-        {{- end }}
-      nodeSelector: {{ .Values.nodeSelector | default (dict "node-role.kubernetes.io/control-plane" $platform.label) | toYaml | nindent 8 }}
-      tolerations: {{ .Values.tolerations | default $platform.tolerations | toYaml | nindent 8 }}
-      {{- else }}
-      securityContext: {{ include "etcd-warden.podSecurity" . | nindent 8 }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{ toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{ toYaml . | nindent 8 }}
-      {{- end }}
-      {{- end }}
+      {{- include "etcd-warden.podAccess" . | nindent 6 }}
       {{- include "etcd-warden.placement" . | nindent 6 }}
       {{- include "etcd-warden.initContainers" . | nindent 6 }}
       containers:
@@ -75,19 +52,7 @@ spec:
           # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
           resources: {{ include "etcd-warden.resources" (list . "192Mi" "512Mi") | nindent 12 }}
           volumeMounts: {{ include "etcd-warden.volumeMounts" . | nindent 12 }}
-            {{- if $onNode }}
-            {{- range include "etcd-warden.nodeMounts" . | fromYamlArray }}
-            - { name: {{ .name }}, mountPath: {{ .path | quote }}, readOnly: true }
-            {{- end }}
-            {{- end }}
+            {{- include "etcd-warden.nodeVolumeMounts" . | nindent 12 }}
       volumes: {{ include "etcd-warden.volumes" . | nindent 8 }}
-        {{- if $onNode }}
-        {{- if not .Values.controlPlane.backupFiles }}
-        # Individual files are mounted, because the directory also contains the CA key.
-        {{- end }}
-        {{- range include "etcd-warden.nodeMounts" . | fromYamlArray }}
-        - name: {{ .name }}
-          hostPath: { path: {{ .source | quote }}, type: {{ .type }} }
-        {{- end }}
-        {{- end }}
+        {{- include "etcd-warden.nodeVolumes" . | nindent 8 }}
 {{- end }}

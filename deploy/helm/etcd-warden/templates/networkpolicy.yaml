@@ -1,7 +1,7 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $mode := include "etcd-warden.mode" . }}
-{{- if eq $mode "control-plane" }}
-{{- fail "networkPolicy.enabled has no effect in control-plane mode: its pods use the host network, to which network policies do not apply" }}
+{{- if include "etcd-warden.isOnNode" . }}
+{{- fail "networkPolicy.enabled has no effect in control-plane mode, or with cronjob.onControlPlane: the pods use the host network, to which network policies do not apply" }}
 {{- end }}
 {{- $config := include "etcd-warden.config" . | fromYaml }}
 {{- $etcd := dict }}
