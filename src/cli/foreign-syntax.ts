@@ -15,6 +15,8 @@ const UNNEEDED = 'omit this flag: etcd-warden chooses the value automatically';
 const JSON_INSTEAD = 'use --json';
 const STORE = 'use --to s3://BUCKET/PREFIX';
 const REPOSITORY = 'use --to or --from with a path, s3://BUCKET/PREFIX or azure://CONTAINER/PREFIX';
+const IN_PODS =
+  'to restore etcd in pods, run `etcd-warden recover --statefulset NAMESPACE/NAME`, with a backup ID or --latest to go back in time. `list` takes --statefulset or --cronjob';
 const S3_KEYS =
   'use --s3-access-key-id-file and --s3-secret-access-key-file, or the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
@@ -28,6 +30,9 @@ const FLAG_ADVICE: Readonly<Record<string, string>> = {
   d: ENDPOINTS,
   'write-out': JSON_INSTEAD,
   w: JSON_INSTEAD,
+  // Only two of our commands work through kubectl.
+  statefulset: IN_PODS,
+  cronjob: IN_PODS,
   // Flags of kubectl.
   o: 'use --yaml for Kubernetes objects, or --json for scripts',
   output: 'use --yaml for Kubernetes objects, or --json for scripts',

@@ -657,6 +657,26 @@ describe('commands that change stores', () => {
     expect(backups[0]).toMatchObject({ stores: ['local', 's3'], unasked: ['s3'] });
   });
 
+  test.each([
+    [['offsite'], / complete +local {2}/],
+    [['disk', 'offsite'], / complete +local \(1 more not queried\) /],
+  ])('a store that is read under another name than %j counts as queried', async (stores, cell) => {
+    const path = seeded((store) => void seedBackup(store, { time: at(1), stores }));
+    expect((await call(['list', '--from', path])).printed[0]).toMatch(cell);
+  });
+
+  test.each([
+    ['restore --latest --statefulset shop/etcd', 'etcd-warden recover --statefulset NAMESPACE/NAME'],
+    ['restore --statefulset=shop/etcd', 'etcd-warden recover --statefulset NAMESPACE/NAME'],
+    ['list --statefulset shop/etcd --cronjob shop/backup', 'either --statefulset or --cronjob'],
+    ['list --cronjob shop/backup --from /srv', '--cronjob does not work with --from'],
+    ['list --cronjob a/b/c', '--cronjob must be NAMESPACE/NAME'],
+    ['list --context prod', '--context also needs --statefulset or --cronjob'],
+  ])('`%s` says what to type instead', async (line, advice) => {
+    const { code, printed } = await call([...line.split(' '), '--json']);
+    expect([code, printed.join()]).toEqual([2, expect.stringContaining(advice)]);
+  });
+
   test('list marks suspect backups', async () => {
     const path = seeded((store) => {
       const { id } = seedBackup(store, { time: at(1) });

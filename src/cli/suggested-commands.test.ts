@@ -32,6 +32,11 @@ test('a suggested recovery keeps the StatefulSet and the base image', () => {
   expect(flagsFor('recover')).toEqual(['--statefulset', 'shop/etcd', '--base-image', 'mirror/debian']);
 });
 
+test('after a recovery with the stores of the pods, a suggested `list` reads them too', () => {
+  const flagsFor = flagsOf({ ...FILELESS, options: { statefulset: 'shop/etcd', context: 'prod', baseImage: 'mirror/debian' } });
+  expect(withFlags('`etcd-warden list`', flagsFor)).toBe('`etcd-warden list --statefulset shop/etcd --context prod`');
+});
+
 test('a suggested command names the configuration file and the cluster, even if environment variables selected them', () => {
   const clusters = { a: undefined, b: undefined } as unknown as CurrentCommand['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, options: {}, config: { file: '/srv/warden.yaml', clusters, stores: {} }, cluster: 'b' });

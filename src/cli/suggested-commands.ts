@@ -77,6 +77,10 @@ function repeatedFlags({ options, config, directory }: CurrentCommand, commandNa
     givenFlags(options, scope, names, { directory, stores });
   const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
 
+  const isInPods = 'statefulset' in options || 'cronjob' in options;
+  const listsInPod = commandName === 'list' && isInPods && stores.length === 0;
+  if (listsInPod) return ['statefulset', 'cronjob', 'context', 'cluster'].flatMap(valueOf);
+
   const usesStatefulSet = commandName === 'recover' && 'statefulset' in options;
   const usesStores = !ETCD_ONLY.has(commandName);
   const usesEtcd = !STORES_ONLY.includes(commandName);

@@ -62,16 +62,25 @@ function labelOf({ manifest, held }: Backup): string {
 }
 
 /** Lists all intended stores. A copy counts as missing only if its store was read. */
-function storesOf({ backup, unreachable }: BackupRow): string {
-  return backup.manifest.stores
-    .map((store) => {
-      if (unreachable.includes(store)) return `${store}(unreachable)`;
-      if (backup.unasked.includes(store)) return `${store}(not queried)`;
-      if (backup.pruned?.includes(store) === true) return `${store}(pruned)`;
-      const copy = backup.copies.find((candidate) => candidate.store === store);
-      return copy?.manifest === 'present' && copy.data === 'present' ? store : `${store}(missing)`;
-    })
-    .join(' ');
+function storesOf(row: BackupRow): string {
+  const { manifest, copies, unasked } = row.backup;
+  const otherNames = copies.map(({ store }) => store).filter((store) => !manifest.stores.includes(store));
+  const mayBeRenamed = unasked.length > 0 && otherNames.length > 0;
+  if (!mayBeRenamed) return manifest.stores.map((store) => storeText(store, row)).join(' ');
+
+  // `--from ADDRESS` gives a store another name than the manifest has, so only the number of unread stores is known.
+  const queried = [...manifest.stores.filter((store) => !unasked.includes(store)), ...otherNames];
+  const text = queried.map((store) => storeText(store, row)).join(' ');
+  const unread = unasked.length - otherNames.length;
+  return unread > 0 ? `${text} (${unread} more not queried)` : text;
+}
+
+function storeText(store: string, { backup, unreachable }: BackupRow): string {
+  if (unreachable.includes(store)) return `${store}(unreachable)`;
+  if (backup.unasked.includes(store)) return `${store}(not queried)`;
+  if (backup.pruned?.includes(store) === true) return `${store}(pruned)`;
+  const copy = backup.copies.find((candidate) => candidate.store === store);
+  return copy?.manifest === 'present' && copy.data === 'present' ? store : `${store}(missing)`;
 }
 
 /** Returns the level of the last verification, or that of the backup itself if it has not been verified since. */

@@ -47,19 +47,20 @@ export class Kubectl {
   spawn(
     args: readonly string[],
     signal: AbortSignal,
-  ): { child: ChildProcessWithoutNullStreams; failure: Promise<WardenError | undefined> } {
+  ): { child: ChildProcessWithoutNullStreams; failure: Promise<WardenError | undefined>; errorOutput: Promise<string> } {
     const child = spawn('kubectl', [...this.#flags(), ...args], { signal, detached: true });
     // The exit code reports a process that has stopped reading.
     child.stdin.on('error', () => undefined);
     const exit = new Promise<number | null | Error>((resolve) => child.on('error', resolve).on('close', resolve));
-    const failure = Promise.all([exit, text(child.stderr).catch(() => '')]).then(([code, stderr]) => {
+    const errorOutput = text(child.stderr).catch(() => '');
+    const failure = Promise.all([exit, errorOutput]).then(([code, stderr]) => {
       if (code === 0) return undefined;
       if (code instanceof Error && 'code' in code && code.code === 'ENOENT') return usageError('kubectl is not in PATH', 'install it');
       const what = `\`${command('kubectl', ...args.slice(0, 2))}\``;
       if (signal.aborted) return new WardenError('timeout', `${what} did not finish in time`);
       return new WardenError('failed', `${what} failed: ${stderr.trim().split('\n').slice(-3).join(' ') || String(code)}`);
     });
-    return { child, failure };
+    return { child, failure, errorOutput };
   }
 
   /** @throws WardenError with the last lines of its error output */

@@ -2,6 +2,7 @@
 import { isObject, listOf, objectsOf } from '../../kubernetes/json.ts';
 import type { NodeAffinity, ObjectMeta, PodSpec } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/resources.ts';
 import { jobOf } from '../../restore-plan/statefulset/job-manifest.ts';
 import { etcdAccessOf } from '../../restore-plan/statefulset/jobs.ts';
 import type { JobInput, PodMember } from '../../restore-plan/statefulset/types.ts';
@@ -30,15 +31,13 @@ export interface Placement {
   readonly isNewVolume?: boolean;
 }
 
-export interface HelperParts extends Placement {
+export interface HelperParts extends Placement, Sizing {
   readonly name: string;
   readonly image: HelperImage;
   /** Undefined for a pod without a volume. */
   readonly member: PodMember | undefined;
   /** The value of `kubernetes.io/arch` on the nodes that can run the program. Undefined if all can. */
   readonly architecture: string | undefined;
-  /** It requests the resources of a restore Job. Otherwise it requests none, so that it fits next to etcd on a full node. */
-  readonly reservesResources: boolean;
 }
 
 export type HelperInput = Omit<JobInput, 'image'>;
@@ -98,7 +97,7 @@ export function helperManifestOf(input: HelperInput, parts: HelperParts): JsonOb
   const { metadata, spec } = jobTemplateOf(input, parts);
   const [ofJob = {}] = objectsOf(spec.containers);
   const mount = { name: 'recover', mountPath: HELPER_DIRECTORY };
-  const resources = { ...ofJob.resources, ...(!parts.reservesResources && { requests: { cpu: '0', memory: '0' } }) };
+  const resources = temporaryResourcesOf(ofJob, parts);
   const inEtcdImage = {
     image: set.container.image ?? null,
     imagePullPolicy: set.container.imagePullPolicy ?? null,

@@ -1,5 +1,5 @@
 /** Creates one helper pod, and waits until it runs. */
-import { WardenError } from '../../errors.ts';
+import { asError, WardenError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ContainerStatus, Event, Pod } from '../../kubernetes/objects.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
@@ -9,7 +9,15 @@ import { conditionOf, findStartError } from './pod-state.ts';
 import { poll } from './pods.ts';
 
 /** The volume cannot be mounted. The message is the reason. */
-export class MountError extends WardenError {}
+export class MountError extends WardenError {
+  /** The kubelet has reported on the pod. */
+  readonly isNodeUp: boolean;
+
+  constructor(reason: string, isNodeUp: boolean) {
+    super('timeout', reason);
+    this.isNodeUp = isNodeUp;
+  }
+}
 
 /** etcd-warden does not run in this image, but may in another. The message is the reason. */
 export class UnfitImage extends WardenError {
@@ -22,6 +30,7 @@ export class UnfitImage extends WardenError {
 const START_TIMEOUT_MS = 180_000;
 /** A cluster autoscaler may still add a node. */
 const UNSCHEDULABLE_MS = 30_000;
+const QUOTA_RELEASE_MS = 20_000;
 
 /**
  * @returns the user of etcd's image, if an init container has run in it
@@ -36,15 +45,35 @@ export async function startHelperPod(
   const create = (reservesResources: boolean): Promise<string> =>
     kubectl.run(['create', '--validate=false', '-f', '-'], { signal, input: helperManifestOf(input, { ...parts, reservesResources }) });
   // A new volume needs a node with room. And a LimitRange or a policy may reject a pod without requests.
-  if (parts.isNewVolume === true) await create(true);
-  else await create(false).catch(() => create(true));
+  await withinQuota(() => (parts.isNewVolume === true ? create(true) : create(false).catch(() => create(true))), signal);
   const pod = await waitUntilRunning(kubectl, parts.name, signal);
   const inEtcdImage = listOf(pod?.status?.initContainerStatuses).find((each) => each?.name === 'etcd');
   const ids = /^(\d+) (\d+)/.exec(textOf(inEtcdImage?.state?.terminated?.message));
   return ids === null ? undefined : { uid: Number(ids[1]), gid: Number(ids[2]) };
 }
 
-async function waitUntilRunning(kubectl: Kubectl, name: string, signal: AbortSignal): Promise<Pod | undefined> {
+/**
+ * Retries the creation of a pod, because a ResourceQuota counts deleted pods for a while.
+ * @throws WardenError if the quota stays full
+ */
+export async function withinQuota(create: () => Promise<string>, signal: AbortSignal): Promise<void> {
+  let reason = '';
+  const isCreated = async (): Promise<boolean> => {
+    const result = await create().catch(asError);
+    if (!(result instanceof Error)) return true;
+    const [exceeded] = /exceeded quota.*/.exec(result.message) ?? [];
+    if (exceeded === undefined) throw result;
+    reason = exceeded;
+    return false;
+  };
+  if (await poll(isCreated, QUOTA_RELEASE_MS, signal)) return;
+  throw new WardenError('failed', `the ResourceQuota has no room for a helper pod: ${reason}`, {
+    hint: 'raise the quota, and run the same command again',
+  });
+}
+
+/** @throws MountError, UnfitImage, or WardenError `refused` */
+export async function waitUntilRunning(kubectl: Kubectl, name: string, signal: AbortSignal): Promise<Pod | undefined> {
   const startedMs = performance.now();
   let pod: Pod | undefined;
   const isRunning = async (): Promise<boolean> => {
@@ -90,6 +119,15 @@ function findFailedExit(container: ContainerStatus): string | undefined {
 async function explain(kubectl: Kubectl, name: string, pod: Pod | undefined, signal: AbortSignal): Promise<MountError> {
   const selector = `--field-selector=involvedObject.name=${name},type=Warning`;
   const events: Event[] = await kubectl.get(['events', selector], signal).catch(() => []);
-  const reason = conditionOf(pod, 'PodScheduled', 'message') || textOf(pod?.status?.message ?? events.at(-1)?.message);
-  return new MountError('timeout', `the helper pod ${name} does not start (${reason || 'its node does not report'})`);
+  return mountErrorOf(name, pod, events);
+}
+
+/** The kubelet sets the start time before it mounts the volumes. Some failures of a mount are only in its log. */
+export function mountErrorOf(name: string, pod: Pod | undefined, warnings: readonly Event[]): MountError {
+  if (pod === undefined) return new MountError(`the helper pod ${name} was deleted before it started`, false);
+  const isNodeUp = pod.status?.startTime !== undefined;
+  const reported = conditionOf(pod, 'PodScheduled', 'message') || textOf(pod.status?.message ?? warnings.at(-1)?.message);
+  const node = textOf(pod.spec?.nodeName);
+  const inferred = isNodeUp ? `it still waits for a volume or an image; the kubelet log on ${node} shows why` : 'its node does not report';
+  return new MountError(`the helper pod ${name} does not start (${reported || inferred})`, isNodeUp);
 }

@@ -7,6 +7,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import { databaseOf } from '../../local-data/hold-link.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
+import { fetchCpuShare } from '../../platform/statefulset/workload.ts';
 import { refused } from '../../restore-build/errors.ts';
 import { etcdAccessOf, NODE } from '../../restore-plan/statefulset/jobs.ts';
 import type { PodMember } from '../../restore-plan/statefulset/types.ts';
@@ -65,6 +66,8 @@ export class Helpers {
   readonly #names = new Map<string, string>();
   /** Whether an image with etcd-warden has this release. One pod shows that for all. */
   #ownImageCheck: Promise<unknown> | undefined;
+  /** It is read once, before the first pod counts against the quota. */
+  #cpuShare: Promise<number | undefined> | undefined;
 
   constructor(kubectl: Kubectl, settings: HelperSettings, context: Pick<JobContext, 'signal' | 'progress'>) {
     this.#kubectl = kubectl;
@@ -266,11 +269,13 @@ export class Helpers {
     const key = member?.name ?? SPARE;
     const architecture = image.kind === 'own' ? undefined : NODE_ARCHITECTURE;
     let input = { ...this.#settings.input, filesSecret: this.#filesSecret };
+    this.#cpuShare ??= fetchCpuShare(this.#kubectl, input.members.length + 1, signal);
+    const cpuShare = await this.#cpuShare;
     for (;;) {
       await this.#deletePods([key], signal);
       const name = newNameFor(member?.pod.name ?? input.set.name);
       this.#names.set(key, name);
-      const owner = await startHelperPod(this.#kubectl, input, { ...placement, name, image, member, architecture }, signal);
+      const owner = await startHelperPod(this.#kubectl, input, { ...placement, name, image, member, architecture, cpuShare }, signal);
       const isOtherUser = runsAsImageUser(input) && owner !== undefined && !isDeepStrictEqual(owner, assumedOwnerOf(input));
       if (!isOtherUser) return name;
       input = { ...input, owner };

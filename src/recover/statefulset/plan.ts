@@ -99,7 +99,8 @@ async function readVolume({ helpers }: Session, { volume, member, node }: PodSta
   } catch (error) {
     const isUnreadable = error instanceof MountError || (error instanceof WardenError && error.code === 'disk-failed');
     if (!isUnreadable) throw error;
-    return { volume: { kind: 'unknown', reason: error.message }, moved: [] };
+    const isNodeUp = error instanceof MountError ? error.isNodeUp : true;
+    return { volume: { kind: 'unknown', reason: error.message, isNodeUp }, moved: [] };
   }
 }
 
@@ -135,6 +136,6 @@ export async function readVerdictInput(
     stopped: namesOf(readable.filter((each) => !each.isRunning)),
     ready: namesOf(readable.filter(isReady)),
     diagnosis: await diagnosePod(kubectl, pod, signal),
-    width,
+    width: Number.isFinite(width) ? width : undefined,
   };
 }

@@ -72,7 +72,9 @@ export async function readPodStates(
     const isPartial = bound > 0 && bound < member.mounts.length;
     const itsNode = nodes.find((each) => nameOf(each) === node);
     const reason = isPartial ? 'only one of the two PVCs of its pod has a volume' : findObstacle(claims, itsNode, node);
-    const volume: Volume | undefined = reason !== undefined ? { kind: 'unknown', reason } : bound > 0 ? undefined : { kind: 'absent' };
+    const isNodeUp = conditionOf(itsNode, 'Ready') === 'True';
+    const volume: Volume | undefined =
+      reason !== undefined ? { kind: 'unknown', reason, isNodeUp } : bound > 0 ? undefined : { kind: 'absent' };
     return { name: member.name, member, claim: member.mounts[0]!.claim!, claims, pod, node, container, volume };
   });
 }

@@ -63,7 +63,7 @@ const UNPACK = `const archive = process.argv[1] + '.jsonl';
   }).on('close', () => fs.rmSync(archive));`;
 
 /** Starts a command in the pod. */
-export type Exec = (argv: readonly string[]) => ReturnType<Kubectl['spawn']>;
+export type Exec = (argv: readonly string[]) => Pick<ReturnType<Kubectl['spawn']>, 'child' | 'failure'>;
 
 interface Payload {
   readonly compressed: Buffer;

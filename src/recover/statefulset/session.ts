@@ -1,15 +1,15 @@
 /** Opens a StatefulSet for `recover`: checks it and the permissions, takes the lock, and cleans up afterwards. */
 import type { JobContext } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
+import { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { type EtcdStatefulSet, findEtcd } from '../../platform/statefulset/read.ts';
+import { fetchNeighbors, fetchWorkload } from '../../platform/statefulset/workload.ts';
 import { refused } from '../../restore-build/errors.ts';
 import type { PodMember, WardenContainer } from '../../restore-plan/statefulset/types.ts';
 import { findWardenContainer } from '../../restore-plan/statefulset/warden-container.ts';
 import { command } from '../../util/quote.ts';
-import { closest } from '../../util/suggestions.ts';
 import { lostOf } from '../decide/pods/declarations.ts';
 import type { SetCommand, SetShape } from '../decide/pods/types.ts';
 import { findGitOps, type FoundGitOps } from './gitops.ts';
@@ -112,15 +112,7 @@ async function readSession(request: SessionRequest, kubectl: Kubectl, store: Jou
 }
 
 async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal): Promise<{ set: EtcdStatefulSet; objects: JsonObject[] }> {
-  // They only provide the image and the stores, which flags can name too.
-  const listing = ['deployments', 'cronjobs', 'statefulsets'].map((type) => kubectl.get([type], signal).catch(() => []));
-  const [[object], ...lists] = await Promise.all([kubectl.get([`statefulset/${name}`], signal), ...listing]);
-  if (object === undefined) {
-    const near = closest(name, lists.at(-1)!.map(nameOf));
-    throw new WardenError('usage', `the namespace ${kubectl.namespace} has no StatefulSet ${name} (context ${kubectl.context})`, {
-      hint: near === undefined ? '`kubectl get statefulsets -A` lists them' : `did you mean ${near}?`,
-    });
-  }
+  const [object, objects] = await Promise.all([fetchWorkload(kubectl, 'statefulset', name, signal), fetchNeighbors(kubectl, signal)]);
   const owner = objectsOf(object.metadata?.ownerReferences).find((each) => each.controller === true);
   if (owner !== undefined)
     throw refused(
@@ -136,6 +128,5 @@ async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal):
     [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`),
     signal,
   );
-  // The sidecar of another StatefulSet has the stores of another etcd.
-  return { set: findEtcd([object, ...configMaps]), objects: lists.slice(0, -1).flat() };
+  return { set: findEtcd([object, ...configMaps]), objects };
 }

@@ -56,7 +56,8 @@ export interface VerdictInput extends Pick<GatheredFacts, 'diagnosis'> {
   /** The members whose etcd container does not run, and those whose container is ready. */
   readonly stopped: readonly string[];
   readonly ready: readonly string[];
-  readonly width: number;
+  /** Undefined without a terminal. JSON cannot carry Infinity. */
+  readonly width: number | undefined;
 }
 
 interface Found {
@@ -227,7 +228,7 @@ async function describeRebuild(planned: PlannedRebuild, found: Found, input: Ver
   const { databaseBytes } = proposal;
   const isFull = fillsQuota(databaseBytes, await readQuota(context));
   const defragmented = proposal.rebuild.defragmented || isFull;
-  const texts = context.renderRebuild(decision, proposal, input.width);
+  const texts = context.renderRebuild(decision, proposal, input.width ?? Infinity);
   return {
     ...found,
     action: 'rebuild',

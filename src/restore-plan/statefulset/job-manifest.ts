@@ -27,7 +27,7 @@ const JOB_TTL_SECONDS = 7 * 86_400;
  * Only a daemon needs the change log segments that are waiting for upload. Their PVC can be on another node, where the
  * Job could not start.
  */
-const CHANGE_LOG_SPOOL_PATH = '/var/lib/etcd-warden-changes';
+export const CHANGE_LOG_SPOOL_PATH = '/var/lib/etcd-warden-changes';
 
 const INHERITED_POD_FIELDS = ['imagePullSecrets', 'priorityClassName', 'runtimeClassName', 'tolerations', 'hostAliases', 'dnsConfig'];
 
@@ -105,7 +105,7 @@ export function jobOf(input: JobInput, parts: JobParts): Job {
 }
 
 /** Azure Workload Identity, kube2iam and kiam give an identity only to pods with these labels or annotations. */
-const IDENTITY = /^(?:azure\.workload\.identity|iam\.amazonaws\.com)\//;
+export const IDENTITY = /^(?:azure\.workload\.identity|iam\.amazonaws\.com)\//;
 /** The network policies of Bitnami's charts admit pods with the label `NAME-client`. */
 const CLIENT = /-client$/;
 

@@ -1,13 +1,16 @@
 /** Finds an etcd-warden container in the manifests: an etcd sidecar, or a container of another workload in the same namespace. */
 import { basename } from 'node:path/posix';
 import { isObject, listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
-import type { Container, CronJob, KubernetesObject, PodTemplateSpec, StatefulSet } from '../../kubernetes/objects.ts';
+import type { Container, CronJob, KubernetesObject, PodSpec, PodTemplateSpec, StatefulSet } from '../../kubernetes/objects.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { imageOf } from '../../platform/statefulset/image.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { WardenContainer } from './types.ts';
 
-export function findWardenContainer(objects: readonly KubernetesObject[], set: EtcdStatefulSet): WardenContainer | undefined {
+export function findWardenContainer(
+  objects: readonly KubernetesObject[],
+  set: Pick<EtcdStatefulSet, 'object' | 'namespace'>,
+): WardenContainer | undefined {
   const sameNamespace = objects.filter((object) => {
     const namespace = textOf(object.metadata?.namespace) || undefined;
     return namespace === undefined || set.namespace === undefined || namespace === set.namespace;
@@ -18,6 +21,7 @@ export function findWardenContainer(objects: readonly KubernetesObject[], set: E
     if (!isObject(podSpec)) return [];
     const container = objectsOf(podSpec.containers).find(isWarden);
     if (container === undefined) return [];
+    if (object !== set.object && isForControlPlane(podSpec)) return [];
     return [
       {
         workload: workloadOf(object),
@@ -30,7 +34,8 @@ export function findWardenContainer(objects: readonly KubernetesObject[], set: E
       },
     ];
   });
-  return found[0];
+  // The chart's Jobs for maintenance alone may have no store.
+  return found.find(({ container }) => container.name !== 'maintenance') ?? found[0];
 }
 
 /**
@@ -58,6 +63,11 @@ function workloadOf(object: KubernetesObject): string {
   return `${textOf(object.kind).toLowerCase()}/${textOf(object.metadata?.name)}`;
 }
 
+/** It mounts the etcd certificates of its node, so its stores have the backups of another etcd. */
+function isForControlPlane({ volumes }: PodSpec): boolean {
+  return objectsOf(volumes).some(({ hostPath }) => /\/(?:pki|tls)\/etcd(?:\/|$)/.test(textOf(hostPath?.path)));
+}
+
 function isWarden(container: Container): boolean {
   const image = imageOf(textOf(container.image)).name;
   return container.name === 'etcd-warden' || image === 'etcd-warden' || argvOf(container).some((arg) => basename(arg) === 'etcd-warden');
@@ -68,9 +78,14 @@ function argvOf(container: Container): string[] {
 }
 
 function configOf(container: Container): string {
-  const argv = argvOf(container);
   const variable = listOf(container.env).find((entry) => entry?.name === 'ETCD_WARDEN_CONFIG');
-  const joined = argv.find((arg) => arg.startsWith('--config='))?.slice('--config='.length);
-  const at = argv.indexOf('--config');
-  return joined ?? (at < 0 ? undefined : argv[at + 1]) ?? (textOf(variable?.value) || DEFAULT_FILE);
+  return flagValuesOf(container, '--config')[0] ?? (textOf(variable?.value) || DEFAULT_FILE);
+}
+
+/** Reads `--flag value` and `--flag=value` from the container's command line. */
+export function flagValuesOf(container: Container, flag: string): string[] {
+  return argvOf(container).flatMap((arg, index, argv) => {
+    if (arg === flag) return argv[index + 1] ?? [];
+    return arg.startsWith(`${flag}=`) ? arg.slice(flag.length + 1) : [];
+  });
 }

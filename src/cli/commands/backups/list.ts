@@ -11,6 +11,8 @@ import { labelled } from '../../output/text.ts';
 import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { LIST_FLAGS } from '../../list/flags.ts';
+import { firstGiven, type ParsedFlags } from '../../options.ts';
 
 /**
  * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
@@ -30,17 +32,25 @@ export async function describeMissingBackups(cluster: string, stores: readonly S
   return [`no backups of ${cluster} in ${locations.join(', ')}`, ...hints];
 }
 
+function usesKubectl(options: ParsedFlags<typeof LIST_FLAGS>): boolean {
+  return firstGiven(options, ['statefulset', 'cronjob', 'context']) !== undefined;
+}
+
 export const definition = defineCommand({
   description:
     'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups.md explains the columns.',
   examples: [
     ['etcd-warden list --from /var/backups/etcd', 'without a configuration file'],
     ['etcd-warden list --cluster prod --json', 'for scripts'],
+    ['etcd-warden list --cronjob shop/etcd-warden', 'on any host with kubectl: a temporary pod reads the stores of this CronJob'],
   ],
+  options: LIST_FLAGS,
   shows: ['include-deleted'],
   uses: ['stores'],
-  run: async (invocation) =>
-    withCatalog(
+  ignoresConfig: (_, options) => usesKubectl(options),
+  async run(invocation) {
+    if (usesKubectl(invocation.options)) return (await import('../../list/in-pod.ts')).listThroughKubectl(invocation);
+    return withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog: listed }) => {
         const [{ retentionVerdictsOn }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
@@ -93,5 +103,6 @@ export const definition = defineCommand({
         };
       },
       { quick: true, hidden: true },
-    ),
+    );
+  },
 });

@@ -1,5 +1,6 @@
 /** Turns the flags of `recover --statefulset` into a request, and into the flags of its helper pods. */
 import { usageError } from '../../../errors.ts';
+import { parseReference } from '../../../platform/statefulset/workload.ts';
 import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
@@ -44,7 +45,7 @@ export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest 
   const misplaced = firstGiven(options, isExport ? HOST_OPTIONS : [...HOST_OPTIONS, 'fromWalDir']);
   if (misplaced !== undefined) throw usageError(`--statefulset does not work with ${misplaced}`, 'one run recovers all pods');
   if (options.image !== undefined && options.baseImage !== undefined) throw usageError('specify either --image or --base-image, not both');
-  const [namespace, name] = parseReference(options.statefulset ?? '');
+  const { namespace, name } = parseReference('statefulset', options.statefulset ?? '');
   return {
     kubeContext: options.context,
     namespace,
@@ -100,14 +101,4 @@ async function readSettings(invocation: RecoverInvocation, found: FoundSet): Pro
     images: { own: options.image?.trim() || undefined, base: options.baseImage?.trim() || undefined },
     request: { initialCluster, arguments: invocation.arguments, options: forwarded },
   };
-}
-
-/** Accepts NAME and NAMESPACE/NAME, also with the type as kubectl prints it. */
-function parseReference(text: string): readonly [namespace: string | undefined, name: string] {
-  const parts = /^(?:(?!(?:sts|statefulsets?)\/)([a-z0-9-]+)\/)?(?:(?:sts|statefulsets?)(?:\.apps)?\/)?([a-z0-9][a-z0-9.-]*)$/.exec(
-    text.trim().toLowerCase(),
-  );
-  if (parts === null)
-    throw usageError(`--statefulset must be NAMESPACE/NAME, not ${JSON.stringify(text)}`, '`kubectl get statefulsets -A` lists them');
-  return [parts[1], parts[2]!];
 }

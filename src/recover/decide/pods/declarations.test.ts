@@ -58,3 +58,9 @@ test('only the same --lost of an unfinished run stands for the members that it m
   expect(lostOf(given, { ...run, state: 'finished' })).toEqual(given);
   expect(lostOf([], { ...run, lostAs: [] })).toEqual([]);
 });
+
+test('nobody is told to turn a working node off because of its volume', () => {
+  const unmountable = pod(0, { kind: 'unknown', reason: 'its path does not exist', isNodeUp: true });
+  expect(hintOf([unmountable], [], [])).toMatch(/^repair the volume, or give its data up with --lost etcd-0\./);
+  expect(hintOf([unmountable, pod(1, UNKNOWN)], [], [])).toContain('the node is off');
+});

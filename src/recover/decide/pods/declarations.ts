@@ -63,10 +63,18 @@ function findUndeclaredPods(needed: readonly PodFacts[], lost: readonly string[]
   const unknown = needed.flatMap(({ name, claim, volume }) => (volume.kind === 'unknown' ? [{ name, claim, ...volume }] : []));
   if (unknown.every(({ name }) => lost.includes(name))) return undefined;
   const names = unknown.map(({ name }) => name);
+  const reasons = unknown.map(({ claim, reason }) => `the PVC ${claim} cannot be read, because ${reason}`).join('; ');
+  const flag = command('--lost', names.join(','));
+  if (unknown.every(({ isNodeUp }) => isNodeUp === true))
+    return new Refusal(
+      'quorum-unknown',
+      `${names.join(', ')} may have newer data: ${reasons}`,
+      `repair the volume, or give its data up with ${flag}. If the pod has moved here from an unreachable node, first make sure that it cannot still run there`,
+    );
   return new Refusal(
     'quorum-unknown',
-    `${names.join(', ')} may still be running, or have newer data: ${unknown.map(({ claim, reason }) => `the PVC ${claim} cannot be read, because ${reason}`).join('; ')}`,
-    `fix that, or make sure that the node is off and stays off, and add ${command('--lost', names.join(','))}. Deleting a pod does not stop it on an unreachable node`,
+    `${names.join(', ')} may still be running, or have newer data: ${reasons}`,
+    `fix that, or make sure that the node is off and stays off, and add ${flag}. Deleting a pod does not stop it on an unreachable node`,
   );
 }
 

@@ -12,7 +12,14 @@ export interface VolumeData {
 }
 
 /** `absent`: the PVC does not exist, or has no volume yet. `unknown`: no pod could read it, so it may have any data. */
-export type Volume = VolumeData | { readonly kind: 'absent' | 'empty' } | { readonly kind: 'unknown'; readonly reason: string };
+export type Volume = VolumeData | { readonly kind: 'absent' | 'empty' } | UnreadableVolume;
+
+interface UnreadableVolume {
+  readonly kind: 'unknown';
+  readonly reason: string;
+  /** Its node is known to work, so the fault is in the volume or its PVC. */
+  readonly isNodeUp?: boolean;
+}
 
 export interface PodFacts {
   /** The name of its member. */
