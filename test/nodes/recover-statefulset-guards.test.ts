@@ -141,6 +141,20 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
   });
 });
 
+describe('a StatefulSet with a volume that cannot be mounted', { timeout: 1_800_000 }, () => {
+  test('the refusal names the volume, and does not blame its node', async () => {
+    cluster = await useCluster({ workloadsOnly: true });
+    pods = await EtcdPods.likeBitnami(cluster, 'unmounted', false);
+    await pods.etcdctl('put first 1');
+    await pods.stopAll();
+    const { node, path } = await cluster.volumeOf('unmounted', 'data-etcd-1');
+    await node.sh(['mv', path, `${path}.away`]);
+    const output = await pods.recover(WITH_IMAGE, { code: 14 });
+    expect(output).toMatch(/data-etcd-1 cannot be read.* repair the volume, or give its data up with --lost etcd-1/);
+    expect(output).not.toMatch(/node does not report|node is off/);
+  });
+});
+
 describe('a StatefulSet with a password, whose node is lost', { timeout: 1_800_000 }, () => {
   test('its pod counts as running until --lost declares it off, and its volume is kept', async () => {
     cluster = await useCluster();

@@ -1,13 +1,11 @@
-/** Follows docs/sidecar.md on an etcd that already runs, with TLS and a password. Each test continues the one before. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** Follows docs/sidecar.md on an etcd that already runs, with TLS, a password and a ResourceQuota. Each test continues the one before. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { createCa } from '../support/network/certificates.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { MEMBERS } from '../support/nodes/etcd-pods.ts';
+import { readProjectFile, setQuota, withTestStore } from '../support/nodes/manifests.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { recover } from '../support/nodes/recovery.ts';
-import { S3 } from '../support/nodes/services.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 
 const PASSWORD = 'root-of-the-test';
@@ -18,7 +16,7 @@ const BITNAMI_VALUES = [
   `auth.rbac.rootPassword=${PASSWORD},auth.client.secureTransport=true,auth.client.enableAuthentication=true`,
   'auth.client.existingSecret=etcd-tls,auth.client.certFilename=tls.crt,auth.client.certKeyFilename=tls.key',
   // The test nodes report no ephemeral storage, which the chart's presets request.
-  'resourcesPreset=none',
+  'resourcesPreset=none,resources.limits.cpu=100m,resources.limits.memory=256Mi',
 ].join(',');
 
 const kubectl = 'kubectl -n shop';
@@ -26,15 +24,6 @@ const ROLLOUT = `${kubectl} rollout status statefulset etcd --timeout=4m`;
 const SIDECAR = `${kubectl} exec etcd-2 -c etcd-warden --`;
 
 let cluster: Cluster;
-
-function readProjectFile(path: string): string {
-  return readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
-}
-
-/** Returns a shipped file, with the only edit that the test network needs. */
-function withTestStore(path: string): string {
-  return readProjectFile(path).replace(/^( +)type: s3$/m, `$&\n$1endpoint: ${S3.endpoint}\n$1pathStyle: true`);
-}
 
 /** The client's common name is no etcd user, so only the password gives access. */
 async function createSecrets(): Promise<void> {
@@ -50,6 +39,13 @@ async function createSecrets(): Promise<void> {
 
 function eventually(command: string): Promise<string> {
   return cluster.paste(`until ${command}; do sleep 2; done`, { timeoutMs: 180_000 });
+}
+
+async function check(edit = (patch: string) => patch): Promise<string> {
+  const { workstation } = cluster;
+  await workstation.write('/tmp/sidecar/check.sh', readProjectFile('deploy/sidecar/check.sh'));
+  await workstation.write('/tmp/sidecar/patch.yaml', edit(readProjectFile('deploy/sidecar/patch.yaml')));
+  return workstation.sh('sh /tmp/sidecar/check.sh shop etcd');
 }
 
 interface Installation {
@@ -115,8 +111,24 @@ describe.each(INSTALLATIONS)('a sidecar from $name', (installation) => {
     await eventually(`${etcdctl} put color green`);
     await cluster.paste([`${etcdctl} user add root:${PASSWORD}`, `${etcdctl} auth enable`]);
     originalPodSpec = await readPodSpec();
+  });
+
+  test('the check refuses a quota without room, a missing limit, and a full node', async () => {
+    await setQuota(cluster, 'shop', { 'limits.cpu': '1799m' });
+    await expect(check()).rejects.toThrow('the ResourceQuota has no room for 3 sidecars');
+    await setQuota(cluster, 'shop', { 'limits.cpu': '1800m' });
+    await expect(check((text) => text.replace('limits: { cpu: 500m,', 'limits: {'))).rejects.toThrow('must specify limits.cpu');
+    await expect(check((text) => text.replaceAll('1Gi', '9Ti'))).rejects.toThrow('has no room for the memory request of 9Ti');
+    expect(await readPodSpec()).toBe(originalPodSpec);
+  });
+
+  test('with the smallest quota that the check accepts, all members return, and stay Guaranteed', async () => {
+    expect(await check()).toMatch(/^ok: /);
     await installation.addSidecar();
     await cluster.paste(ROLLOUT);
+    expect(await cluster.paste(`${kubectl} get pods -o 'jsonpath={.items[*].status.qosClass}'`)).toBe('Guaranteed Guaranteed Guaranteed');
+    // The four helper pods of a recovery share one CPU.
+    await setQuota(cluster, 'shop', { 'limits.cpu': '2800m' });
   });
 
   test('backs up the existing data, and one daemon is active', async () => {
@@ -127,6 +139,12 @@ describe.each(INSTALLATIONS)('a sidecar from $name', (installation) => {
     const { address, env } = WORKSTATION_S3;
     expect(await cluster.paste(`etcd-warden get latest color --from ${address}`, { env })).toContain('green');
     expect(await cluster.paste(`${SIDECAR} etcd-warden status`)).toContain('has quorum');
+  });
+
+  test('gives `list --statefulset` its store, and passes an error on with its exit code', async () => {
+    expect(await cluster.paste('etcd-warden list --statefulset shop/etcd')).toMatch(/ complete +offsite /);
+    const failed = await cluster.workstation.attempt('etcd-warden list --statefulset shop/etcd --cluster mian --json');
+    expect([failed.code, JSON.parse(failed.stdout)]).toMatchObject([2, { error: { message: expect.stringContaining('mian') } }]);
   });
 
   test('can maintain the members', async () => {
