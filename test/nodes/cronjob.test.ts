@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { isEveryVariantTested } from '../../tools/programs.ts';
 import { CHART, type Manifest, podTemplateOf } from '../support/kubernetes/kube-chart.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT } from '../support/nodes/product.ts';
@@ -29,7 +30,7 @@ describe('the chart in cronjob mode, in a restricted namespace', () => {
     ]);
   });
 
-  test('stores a backup that a host outside the cluster can read', async () => {
+  test.runIf(isEveryVariantTested())('stores a backup that a host outside the cluster can read', async () => {
     await cluster.paste([
       `${kubectl} create configmap saved --from-literal=color=green`,
       `${kubectl} create job backup --from=cronjob/etcd-warden`,
@@ -172,7 +173,7 @@ describe('CronJobs alone, for an etcd near its quota', () => {
     expect(log).toContain('cluster main: nothing to do');
   });
 
-  test('the backup of the scheduled Job is restored, and etcd serves its data', async () => {
+  test.runIf(isEveryVariantTested())('the backup of the scheduled Job is restored, and etcd serves its data', async () => {
     const dataDir = '--data-dir=/var/lib/etcd-warden/restored';
     await startPod('restored', (warden) => ({
       initContainers: [{ ...warden, name: 'restore', args: ['restore', '--latest', dataDir] }],

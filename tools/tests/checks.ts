@@ -50,6 +50,7 @@ export const SHORT_NODES_FILES = [
   'network',
   'control-plane',
   'cronjob',
+  'tutorial-cronjob',
   'statefulset-restore',
   'recover-statefulset-short',
   'recover-kubeasz',
