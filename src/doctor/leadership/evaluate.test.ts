@@ -148,6 +148,15 @@ describe('elections', () => {
     expect(evaluate(900, [restarted, often, often]).findings).toMatchObject([{ code: 'leader-changes', subject: 'm1', cause: 'restarts' }]);
   });
 
+  test('are expected once, as when the leader is stopped or moved, but not twice within seconds', () => {
+    const once = { leaderChanges: 1, ...QUICK };
+    expect(evaluate(5.4, [once, once, once]).findings).toEqual([]);
+    expect(evaluate(5.4, [once, once], { missing: ['m3'] }).findings).toEqual([]);
+    const twice = { leaderChanges: 2, ...QUICK };
+    expect(evaluate(5.4, [twice, twice, twice]).findings).toMatchObject([{ code: 'leader-changes' }]);
+    expect(evaluate(5.4, [once, once, once], {}, { leaderChanges: 101 }).findings).toMatchObject([{ code: 'leader-changes' }]);
+  });
+
   test('in the past are reported only in a manual run', () => {
     const past = { leaderChanges: 101, lateHeartbeats: 80 };
     expect(evaluate(5, [QUICK, QUICK, QUICK], {}, past).findings).toMatchObject([{ code: 'leader-changed' }]);

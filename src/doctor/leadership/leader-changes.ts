@@ -12,7 +12,7 @@ export type LeaderChurn = 'now' | 'before' | 'none';
 
 const MINUTE_MS = 60_000;
 const PERIOD_MS = HEALTH_THRESHOLDS.leaderChanges.minutes * MINUTE_MS;
-/** Healthy clusters elect a leader only when a host restarts, so a change within such a short window is no coincidence. */
+/** Healthy clusters elect a leader only when a host restarts, so repeated changes within such a short window are no coincidence. */
 const SHORT_WINDOW_MS = MINUTE_MS;
 /** The elections per hour that count as frequent over a long period. This is below the alert threshold. */
 const FREQUENT_PER_HOUR = 1;
@@ -33,7 +33,10 @@ export function churnOf(recent: ElectionCount, sinceStart: ElectionCount, starte
   const often =
     sinceStart.count >= HEALTH_THRESHOLDS.leaderChanges.count && sinceStart.count * 60 * MINUTE_MS >= FREQUENT_PER_HOUR * sinceStart.ms;
   if (recent.count >= HEALTH_THRESHOLDS.leaderChanges.count * Math.max(1, recent.ms / PERIOD_MS)) return 'now';
-  if (recent.count > started && (often || recent.ms <= SHORT_WINDOW_MS)) return 'now';
+  const unexplained = recent.count - started;
+  if (often && unexplained > 0) return 'now';
+  // One change is what a planned stop or `move-leader` causes.
+  if (unexplained > 1 && recent.ms <= SHORT_WINDOW_MS) return 'now';
   return often ? 'before' : 'none';
 }
 
