@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { readStartAdvice } from './installed-service.ts';
+import { readEnabledUnit, readStartAdvice } from './installed-service.ts';
 import { dropInOf } from './units.ts';
 
 const BOOTED = { 'run/systemd/system': '' };
@@ -13,14 +13,18 @@ const OTHER_FILE = '/srv/100% ours/config.yaml';
 const needs = { config: OTHER_FILE, credentials: new Map<string, string>(), environmentFile: undefined, paths: [], readsAllFiles: false };
 const AFTER_INIT = { ...DEBIAN, 'etc/systemd/system/etcd-warden.service.d/init.conf': dropInOf(needs) };
 
-async function adviceOn(files: Readonly<Record<string, string>>, config: string | undefined, env = {}): Promise<string> {
+function adviceOn(files: Readonly<Record<string, string>>, config: string | undefined, env = {}): Promise<string> {
+  return onHost(files, (root) => readStartAdvice(config, env, root));
+}
+
+async function onHost<Result>(files: Readonly<Record<string, string>>, read: (root: string) => Promise<Result>): Promise<Result> {
   const root = mkdtempSync(join(tmpdir(), 'etcd-warden-host-'));
   try {
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), text);
     }
-    return await readStartAdvice(config, env, root);
+    return await read(root);
   } finally {
     rmSync(root, { recursive: true });
   }
@@ -45,4 +49,13 @@ test.each([
 
 test('in a pod, the advice is not to start a second daemon', async () => {
   expect(await adviceOn({}, DEFAULT_FILE, { KUBERNETES_SERVICE_HOST: '10.96.0.1' })).toContain('pods');
+});
+
+test('an enabled timer counts only for its configuration file, and only without an enabled service', async () => {
+  const timer = { ...DEBIAN, 'etc/systemd/system/timers.target.wants/etcd-warden-once.timer': '' };
+  const both = { ...timer, 'etc/systemd/system/multi-user.target.wants/etcd-warden.service': '' };
+  expect(await onHost(timer, (root) => readEnabledUnit(DEFAULT_FILE, root))).toEqual({ kind: 'timer', name: 'etcd-warden-once.timer' });
+  expect(await onHost(both, (root) => readEnabledUnit(DEFAULT_FILE, root))).toMatchObject({ kind: 'daemon' });
+  expect(await onHost(timer, (root) => readEnabledUnit(OTHER_FILE, root))).toBeUndefined();
+  expect(await onHost(DEBIAN, (root) => readEnabledUnit(DEFAULT_FILE, root))).toBeUndefined();
 });

@@ -9,6 +9,17 @@ const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/sy
 /** This directory exists if systemd is the init system (sd_booted). */
 const SYSTEMD_BOOTED = '/run/systemd/system';
 
+const SCHEDULING_UNITS = [
+  { kind: 'daemon', name: 'etcd-warden.service', target: 'multi-user.target' },
+  { kind: 'timer', name: 'etcd-warden-once.timer', target: 'timers.target' },
+  { kind: 'timer', name: 'etcd-warden-backup.timer', target: 'timers.target' },
+] as const;
+
+export interface EnabledUnit {
+  readonly kind: 'daemon' | 'timer';
+  readonly name: string;
+}
+
 export async function isUnitInstalled(name: string, root = '/'): Promise<boolean> {
   return (await Promise.all(UNIT_PATH.map((directory) => exists(join(root, directory, name))))).includes(true);
 }
@@ -22,6 +33,15 @@ export async function readStartAdvice(file: string | undefined, env: NodeJS.Proc
   if (file !== undefined && (await runsAsService(file, root)))
     return 'start the service with `systemctl daemon-reload && systemctl enable --now etcd-warden`';
   return 'start `etcd-warden run`';
+}
+
+/** Returns the unit that systemd starts at boot to work with this configuration file. The daemon takes precedence. */
+export async function readEnabledUnit(file: string | undefined, root = '/'): Promise<EnabledUnit | undefined> {
+  if (file === undefined || !(await runsAsService(file, root))) return undefined;
+  for (const { target, ...unit } of SCHEDULING_UNITS) {
+    if (await exists(join(root, UNIT_DIRECTORY, `${target}.wants`, unit.name))) return unit;
+  }
+  return undefined;
 }
 
 async function runsAsService(file: string, root: string): Promise<boolean> {

@@ -88,11 +88,14 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
 }
 
-async function warnOfSharedDevice({ cluster, view, warn }: SnapshotRun, directory: string): Promise<void> {
+async function warnOfSharedDevice({ cluster, view, warnings, context }: SnapshotRun, directory: string): Promise<void> {
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
   const wanted = { endpoints, clusterIds: [hex(view.clusterId)] };
   const warning = await findSharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate);
-  if (warning !== undefined) warn('shared-device', warning);
+  if (warning === undefined) return;
+  warnings.push({ code: 'shared-device', message: warning });
+  // On a host with one disk, this holds for every backup. `backup` and `doctor` show it as a warning.
+  context.logger.info({ code: 'shared-device' }, warning);
 }
 
 /** Returns the revision of our identity key. Without it, only records written by clients are compared with the last backup. */

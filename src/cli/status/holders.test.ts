@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Holder } from '../../etcd/coordination/leased-key.ts';
 import { backupLockPurpose } from '../../format/released-texts.ts';
-import { firstBackupSince } from './holders.ts';
+import { firstBackupSince, workText } from './holders.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const at = (time: string, purpose: string): Holder => ({ holder: 'host pid 7', purpose, since: `2026-11-22T${time}Z` });
@@ -20,4 +20,16 @@ test('the first backup is not in progress if the daemon has taken none for minut
   expect(since(at('11:50:00.000', 'daemon'))).toBeUndefined();
   expect(since(undefined, at('11:59:00.000', 'maintenance of main'))).toBeUndefined();
   expect(since(at('never', 'daemon'))).toBeUndefined();
+});
+
+test.each([
+  ['a timer is enabled', { kind: 'timer', name: 'etcd-warden-once.timer' }, 'lacking', false],
+  ['something else takes backups', undefined, 'recent', false],
+  ['nothing takes backups', undefined, 'lacking', true],
+  ['the service is enabled', { kind: 'daemon', name: 'etcd-warden.service' }, 'recent', true],
+] as const)('status asks to start a daemon only if one is missing: %s', (_, enabledUnit, backups, isMissing) => {
+  const nobody = { elected: undefined, lock: undefined, error: undefined };
+  const text = JSON.stringify(workText(nobody, { startAdvice: 'start the service', enabledUnit }, backups));
+  expect(text.includes('NONE IS ACTIVE')).toBe(isMissing);
+  expect(text.includes('start the service')).toBe(isMissing);
 });

@@ -2,6 +2,7 @@
 import type { WorkReport } from '../../doctor/holders.ts';
 import { describeHolder, type Holder } from '../../etcd/coordination/leased-key.ts';
 import { isBackupLockPurpose } from '../../format/released-texts.ts';
+import type { EnabledUnit } from '../../init/installed-service.ts';
 import type { Text } from '../output/text.ts';
 
 /** A newly elected daemon lists the stores before it takes a backup. */
@@ -26,13 +27,27 @@ export function describeWork({ elected, lock, error }: WorkReport): Record<keyof
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }
 
-/** @param startAdvice how to start the daemon; undefined unless one is expected to be running */
-export function workText(work: WorkReport, startAdvice: string | undefined, hasBackups = true): Text {
+export interface DaemonSetup {
+  /** How to start the daemon. */
+  readonly startAdvice: string;
+  readonly enabledUnit: EnabledUnit | undefined;
+}
+
+type BackupState = 'recent' | 'lacking' | 'off';
+
+/** @param setup undefined unless the configuration has a schedule */
+export function workText(work: WorkReport, setup: DaemonSetup | undefined, backups: BackupState): Text {
   const { elected, lock, error } = describeWork(work);
-  const isScheduled = startAdvice !== undefined;
-  if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
-  const none = hasBackups
-    ? `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken, except by a timer or a CronJob: ${startAdvice}, or schedule \`etcd-warden run --once\``
-    : `none is active. Unless a timer or a CronJob runs \`etcd-warden maintain\`, the cluster gets no maintenance: ${startAdvice}`;
-  return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
+  if (error !== undefined) return setup !== undefined && `daemon: unknown: ${error}`;
+  const daemon = elected ?? (setup && noDaemonText(setup, backups));
+  return [daemon !== undefined && `daemon: ${daemon}`, lock !== undefined && `cluster lock held by: ${lock}`];
+}
+
+function noDaemonText({ startAdvice, enabledUnit }: DaemonSetup, backups: BackupState): string {
+  if (enabledUnit?.kind === 'timer')
+    return `none; this host uses a timer instead. \`systemctl list-timers ${enabledUnit.name}\` shows its next run`;
+  if (backups === 'off')
+    return `none is active. Unless a timer or a CronJob runs \`etcd-warden maintain\`, the cluster gets no maintenance: ${startAdvice}`;
+  if (backups === 'recent' && enabledUnit === undefined) return 'none; backups continue only if a timer or a CronJob takes them';
+  return `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken, except by a timer or a CronJob: ${startAdvice}, or schedule \`etcd-warden run --once\``;
 }

@@ -18,7 +18,7 @@ import { colored, labelled, type Text } from '../output/text.ts';
 import { clusterText } from './cluster.ts';
 import { findingsJson, findingsText } from './findings-text.ts';
 import type { ListedStores, StatusFacts } from './gather.ts';
-import { describeWork, workText } from './holders.ts';
+import { type DaemonSetup, describeWork, workText } from './holders.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
 import { protectionOf, protectionText } from './protection.ts';
 
@@ -30,7 +30,7 @@ export interface StatusReport extends StatusFacts {
   /** Undefined unless the quota is at risk. */
   readonly largestWriter: { readonly json: unknown; readonly text: Text } | undefined;
   /** Undefined unless a daemon is expected to run. */
-  readonly daemon: { readonly schedule: ReturnType<typeof nextRuns>; readonly startAdvice: string } | undefined;
+  readonly daemon: (DaemonSetup & { readonly schedule: ReturnType<typeof nextRuns> }) | undefined;
   readonly hasWatched: boolean;
 }
 
@@ -124,14 +124,21 @@ function standbyNotes({ facts }: ListedStores): string[] {
   );
 }
 
-function daemonText({ cluster, stores, daemon, work }: StatusReport): Text {
-  const schedule = daemon?.schedule;
+function daemonText({ cluster, stores, daemon, work, nowMs }: StatusReport): Text {
+  const followsTimer = daemon?.enabledUnit?.kind === 'timer' && work?.elected === undefined;
+  const schedule = followsTimer ? undefined : daemon?.schedule;
   const awaitsFirstBackup = stores.kind === 'listed' && stores.catalog.backups.length === 0 && stores.firstSinceMs === undefined;
   return [
     schedule && awaitsFirstBackup && 'the daemon takes the first backup as soon as it starts',
     schedule && nextRunsText(schedule),
-    work && workText(work, daemon?.startAdvice, cluster.backup.enabled),
+    work && workText(work, daemon, cluster.backup.enabled ? recencyOf(stores, nowMs) : 'off'),
   ];
+}
+
+function recencyOf(stores: StatusReport['stores'], nowMs: number): 'recent' | 'lacking' {
+  if (stores.kind !== 'listed') return 'lacking';
+  const { newest, maxAgeMs } = stores.facts;
+  return newest !== undefined && nowMs - newest.timeMs <= maxAgeMs ? 'recent' : 'lacking';
 }
 
 function viewOf({ etcd }: StatusFacts): ClusterView | undefined {

@@ -5,7 +5,7 @@ import { assessCluster, type Assessment } from '../../doctor/assessment/assess.t
 import { backupFaults, clusterFaults, type Fault } from '../../doctor/assessment/faults.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { WardenError } from '../../errors.ts';
-import { readStartAdvice } from '../../init/installed-service.ts';
+import { readEnabledUnit, readStartAdvice } from '../../init/installed-service.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult } from '../command.ts';
 import { nextRuns } from '../output/next-runs.ts';
@@ -68,7 +68,12 @@ async function findLargestWriter(
 
 async function describeDaemon(loaded: LoadedConfig, { cluster, nowMs }: StatusFacts): Promise<StatusReport['daemon']> {
   if (!hasSchedule(loaded, cluster)) return undefined;
-  return { schedule: nextRuns(cluster, new Date(nowMs)), startAdvice: await readStartAdvice(loaded.config.file) };
+  const { file } = loaded.config;
+  return {
+    schedule: nextRuns(cluster, new Date(nowMs)),
+    startAdvice: await readStartAdvice(file),
+    enabledUnit: await readEnabledUnit(file),
+  };
 }
 
 function isOnlyWatched({ config: { clusters, watched }, selected: { cluster } }: LoadedConfig): boolean {

@@ -279,7 +279,7 @@ describe.concurrent('two at a time', () => {
       copyFileSync(standby.configFile, configFile);
       expect((await standby.stop()).code).toBe(0);
       expect((await runWarden(['status', '--config', configFile])).stdout).toContain(
-        '\ndaemon: NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken',
+        '\ndaemon: none; backups continue only if a timer or a CronJob takes them',
       );
     } finally {
       await Promise.all(daemons.map((daemon) => daemon[Symbol.asyncDispose]()));
