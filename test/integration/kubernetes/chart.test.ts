@@ -447,7 +447,7 @@ test('as a sidecar, no probe, missing Secret or full volume of etcd-warden can m
   ]);
 });
 
-test('the Job alerts fire when backups fail, do not start, are suspended or are deleted', async () => {
+test('the Job alerts fire when backups fail, do not start, are suspended or are deleted, also on OpenShift, and only warn about the other parts', async () => {
   const { manifests } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
   writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
   const labels = '{namespace="backups",cronjob="etcd-warden"}';
@@ -464,7 +464,26 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
   const [failing, waiting, suspended, old, gone] = ['Fails', 'NotStarted', 'Suspended', 'BackupTooOld', 'Gone'].map(
     (name) => `EtcdWardenJob${name}`,
   ) as [string, string, string, string, string];
+  const partial = 'EtcdWardenJobPartFails';
+  const onOpenShift = (succeeded: string): object[] => series(hourly, succeeded, later, '0x400', '_x400');
+  const failedJobs = (reason: string, hours = [1, 2, 3, 4, 5, 6], hasEnded = 1): object[] =>
+    hours.flatMap((hour) => {
+      const job = `namespace="backups",job_name="etcd-warden-${hour * 60}"`;
+      const since = `_x${hour * 60 - 58}`;
+      return [
+        { series: `kube_job_status_start_time{${job}}`, values: `${since} ${hour * 3600}x180` },
+        { series: `kube_job_failed{${job},condition="true"}`, values: `${since} ${hasEnded}x180` },
+        { series: `kube_job_status_failed{${job}${reason && `,reason="${reason}"`}}`, values: `${since} 1x180` },
+      ];
+    });
   const cases = [
+    { input: onOpenShift(hourly), firing: [] },
+    { input: onOpenShift('_x400'), firing: [failing] },
+    { input: [...onOpenShift('_x400'), ...failedJobs('')], firing: [partial] },
+    { input: [...onOpenShift('60x400'), ...failedJobs('')], firing: [partial] },
+    { input: [...onOpenShift(hourly), ...failedJobs('', [4])], firing: [] },
+    { input: [...onOpenShift('60x400'), ...failedJobs('BackoffLimitExceeded')], firing: [failing, old] },
+    { input: [...onOpenShift('60x400'), ...failedJobs('', undefined, 0)], firing: [failing, old] },
     { input: series(hourly, hourly.replaceAll('00x', '60x'), later), firing: [] },
     { input: series(hourly, '3700x400', later), firing: [failing, old] },
     { input: series(hourly, '_x400', later), firing: [failing, old] },
@@ -476,7 +495,7 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
   const tests = cases.map(({ input, firing, at = '5h50m' }) => ({
     interval: '1m',
     input_series: input,
-    promql_expr_test: [failing, waiting, suspended, old, gone].map((alert) => ({
+    promql_expr_test: [failing, partial, waiting, suspended, old, gone].map((alert) => ({
       expr: `count(ALERTS{alertname="${alert}",alertstate="firing"})`,
       eval_time: at,
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
@@ -487,6 +506,11 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
     JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }),
   );
   expect(await run(program('promtool'), ['test', 'rules', join(directory, 'test.yaml')])).toContain('SUCCESS');
+});
+
+test('with the Job alerts, only a run whose backup succeeded fails by the pod failure policy', async () => {
+  const { text } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
+  expect(text.match(/onExitCodes.*/g)).toEqual([expect.stringContaining('[16, 17, 18, 19]')]);
 });
 
 test('a cluster without backups gets a maintenance CronJob, and only the alerts about that', async () => {
@@ -508,7 +532,6 @@ test('a cluster without backups gets a maintenance CronJob, and only the alerts 
       values: each,
     }));
   const healthy = {
-    created: '0x400',
     spec_suspend: '0x400',
     status_last_schedule_time: '0+60x400',
     status_last_successful_time: '5+60x400',
@@ -516,6 +539,7 @@ test('a cluster without backups gets a maintenance CronJob, and only the alerts 
   };
   const cases = [
     [healthy, []],
+    [{ ...healthy, status_last_successful_time: '_x400' }, ['Fails']],
     [{ ...healthy, status_last_successful_time: '5x400' }, ['Fails']],
     [{ ...healthy, next_schedule_time: '60x400' }, ['NotRunning']],
     [{ ...healthy, spec_suspend: '1x400' }, ['NotRunning']],

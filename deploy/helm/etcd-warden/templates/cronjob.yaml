@@ -23,9 +23,12 @@ spec:
           # A drained node or an eviction does not count as an attempt.
           - action: Ignore
             onPodConditions: [{ type: DisruptionTarget, status: 'True' }]
+          {{- /* The alerts know a failed backup by its exhausted retries (see _rules.tpl). */}}
+          {{- if not (and (eq $job.work "backup") $.Values.monitoring.prometheusRule.enabled) }}
           # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
             onExitCodes: { containerName: {{ $job.work }}, operator: In, values: [2, 12, 13, 14] }
+          {{- end }}
           {{- if eq $job.work "backup" }}
           # Maintenance, verification, copies or retention failed. A retry would repeat the backup, so they wait for the next run.
           - action: FailJob
