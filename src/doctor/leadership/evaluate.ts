@@ -42,13 +42,15 @@ export function evaluateLeadership(pairs: readonly SamplePair[], context: Contex
   const latest = lately.map((one, index) => withSinceStartFallback(one, sinceStart[index] ?? one));
   const elections = { recent: electionsIn(lately.map(({ span }) => span)), sinceStart: electionsIn(sinceStart.map(({ span }) => span)) };
   const started = sinceStart.filter(({ span }) => span.ageMs !== undefined && span.ageMs < elections.recent.ms + STARTING_MS).length;
-  const churn = churnOf(elections.recent, elections.sinceStart, started);
+  const signs = earlySigns(latest, context.current);
+  const hasSlowDisk = signs.some(({ code }) => code === 'slow-disk');
+  const churn = churnOf(elections.recent, elections.sinceStart, started, hasSlowDisk);
 
   const findings: LeadershipFinding[] = [];
   if (churn === 'now') findings.push(ongoingChangesFinding(latest, sinceStart, elections.recent, context));
   // The daemon counts each election itself, so a scheduled run does not report old ones again.
   else if (churn === 'before' && context.by === 'operator') findings.push(pastChangesFinding(sinceStart, elections.sinceStart, context));
-  for (const one of earlySigns(latest, context.current)) if (!findings.some((other) => isSame(one, other))) findings.push(one);
+  for (const one of signs) if (!findings.some((other) => isSame(one, other))) findings.push(one);
   return { ...elections, network: networkText(latest), findings };
 }
 

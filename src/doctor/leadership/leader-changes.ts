@@ -28,15 +28,19 @@ export function electionsIn(spans: readonly Span[]): ElectionCount {
   return middle === undefined ? { count: 0, ms: 0 } : { count: middle.leaderChanges, ms: middle.ms };
 }
 
-/** @param started the number of members that started during this period, each of which may have caused one election */
-export function churnOf(recent: ElectionCount, sinceStart: ElectionCount, started: number): LeaderChurn {
+/**
+ * @param started the number of members that started during this period, each of which may have caused one election
+ * @param hasSlowDisk makes even a single change suspicious
+ */
+export function churnOf(recent: ElectionCount, sinceStart: ElectionCount, started: number, hasSlowDisk: boolean): LeaderChurn {
   const often =
     sinceStart.count >= HEALTH_THRESHOLDS.leaderChanges.count && sinceStart.count * 60 * MINUTE_MS >= FREQUENT_PER_HOUR * sinceStart.ms;
   if (recent.count >= HEALTH_THRESHOLDS.leaderChanges.count * Math.max(1, recent.ms / PERIOD_MS)) return 'now';
   const unexplained = recent.count - started;
   if (often && unexplained > 0) return 'now';
   // One change is what a planned stop or `move-leader` causes.
-  if (unexplained > 1 && recent.ms <= SHORT_WINDOW_MS) return 'now';
+  const tolerated = hasSlowDisk ? 0 : 1;
+  if (unexplained > tolerated && recent.ms <= SHORT_WINDOW_MS) return 'now';
   return often ? 'before' : 'none';
 }
 
