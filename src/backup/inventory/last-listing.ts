@@ -29,7 +29,10 @@ const MAX_ENTRIES = 1_000_000;
 const readContents = record<StoreContents>({
   store: text,
   lineage,
-  backups: list(record<StoreContents['backups'][number]>({ id, timeMs: integer, isHeld: optional(onlyTrue) }), MAX_ENTRIES),
+  backups: list(
+    record<StoreContents['backups'][number]>({ id, timeMs: integer, revision: optional(decimal), isHeld: optional(onlyTrue) }),
+    MAX_ENTRIES,
+  ),
   backupsExpireMs: optional(integer),
   changesExpireMs: optional(integer),
   changes: list(record<StoreContents['changes'][number]>({ first: decimal, last: decimal }), MAX_ENTRIES),

@@ -14,12 +14,20 @@ import { policyOn } from '../../retention/stores.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
 import { baseBackupsOf } from './change-log.ts';
 
+interface ListedBackup {
+  readonly id: string;
+  readonly timeMs: number;
+  /** A decimal string. The listings of earlier releases lack it. */
+  readonly revision?: string | undefined;
+  readonly isHeld?: true | undefined;
+}
+
 /** What a restore could use in one store, from the current history of the cluster. */
 export interface StoreContents {
   readonly store: string;
   readonly lineage: string;
   /** Oldest first. */
-  readonly backups: readonly { readonly id: string; readonly timeMs: number; readonly isHeld?: true | undefined }[];
+  readonly backups: readonly ListedBackup[];
   /** The ages at which the store expired objects. The next listing may fail to read the rules. */
   readonly backupsExpireMs?: number | undefined;
   readonly changesExpireMs?: number | undefined;
@@ -51,7 +59,12 @@ export function contentsOf({ catalog, changes }: Listing, store: string, lineage
   });
   // Retention treats a backup with an uncertain time by other rules.
   const intact = bases.filter((backup) => backup.doubt === undefined && isIntactOn(backup, store));
-  const backups = intact.map(({ id, timeMs, held }) => ({ id, timeMs, ...(held !== undefined && { isHeld: true as const }) }));
+  const backups = intact.map(({ id, timeMs, manifest, held }) => ({
+    id,
+    timeMs,
+    revision: manifest.revision,
+    ...(held !== undefined && { isHeld: true as const }),
+  }));
   const expiry = expiryOn(catalog, store);
   return { store, lineage, backups, backupsExpireMs: expiry?.backupsMs, changesExpireMs: expiry?.changesMs, changes: usableChanges };
 }
@@ -103,13 +116,25 @@ function lostBackupIds({ store, lineage, backups }: StoreContents, catalog: Cata
   const rules = policyOn(policy, store);
   if (gone.length === 0 || isEmptyPolicy(rules)) return [...goneIds];
 
+  const remaining = catalog.backups.filter(({ id }) => !goneIds.has(id));
+  const timeOf = (backup: Backup): number => (backup.manifest.lineage === lineage ? timeAmong(gone, backup) : backup.asOfMs);
   const all: RetentionBackup[] = [
-    ...catalog.backups.filter(({ id }) => !goneIds.has(id)).map((backup) => retentionBackup(backup, true)),
+    ...remaining.map((backup) => ({ ...retentionBackup(backup, true), timeMs: timeOf(backup) })),
     ...gone.map((backup) => ({ ...backup, lineage, verified: true, suspect: false })),
   ];
   const newestFirst = all.toSorted((a, b) => b.timeMs - a.timeMs);
   const reasonsToKeep = reasonsByRule(newestFirst, rules);
   return [...goneIds].filter((id) => reasonsToKeep.get(id)?.length !== 0);
+}
+
+/**
+ * Returns the time that retention gave a backup while the removed ones still existed. A backup that waited for the
+ * cluster lock, or whose host's clock is behind, counts as later than all backups with older data.
+ */
+function timeAmong(gone: readonly ListedBackup[], { asOfMs, manifest }: Backup): number {
+  const hasOlderData = ({ revision }: ListedBackup): boolean => revision !== undefined && BigInt(revision) < BigInt(manifest.revision);
+  const overtaken = gone.filter((backup) => backup.timeMs >= asOfMs && hasOlderData(backup));
+  return Math.max(asOfMs, ...overtaken.map(({ timeMs }) => timeMs + 1));
 }
 
 function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, nowMs: number): StoreLoss | undefined {

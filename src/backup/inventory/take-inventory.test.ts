@@ -71,6 +71,19 @@ describe('lost backups', () => {
     expect(await listLosses()).toEqual([]);
   });
 
+  test('do not include a pruned backup whose successor started earlier on another host', async () => {
+    const { stores, list, listLosses, backUp } = open();
+    const pruned = backUp(1);
+    await list();
+    const waited = seedBackup(stores, { time: new Date(DAY_START + HOUR - 2_000).toISOString(), revision: '102', lineage });
+    backUp(2);
+    backUp(3);
+    remove(stores, keyOfManifest(pruned), keyOfData(pruned));
+    expect(await listLosses()).toEqual([]);
+    remove(stores, keyOfManifest(waited), keyOfData(waited));
+    expect(await listLosses()).toHaveLength(2);
+  });
+
   test('are irreplaceable only when the last copy is gone or cut', async () => {
     const { local, bucket, list, backUp } = open();
     const backup = backUp(1);
