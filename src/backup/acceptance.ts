@@ -1,5 +1,5 @@
 /** Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing. */
-import { announcedRestore, currentGeneration } from '../catalog/history/generations.ts';
+import { announcedRestore, generationFor } from '../catalog/history/generations.ts';
 import { readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog, Generation } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -17,6 +17,7 @@ import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData 
 import { withStores } from '../store/stores.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { detectNewHistory, type NewHistory } from './take/running-cluster.ts';
+import { probeGeneration } from '../changes/own-generation.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 
@@ -50,9 +51,14 @@ type Probe =
 
 /** @throws WardenError `nothing-found` without a backup */
 export function newestGenerationOf(catalog: Catalog): Generation {
-  const generation = currentGeneration(catalog.generations);
+  const generation = generationFor(catalog, undefined);
   if (generation === undefined) throw noBackupError(catalog);
   return generation;
+}
+
+/** Beside a clone, the endpoints decide which generation is accepted. */
+export async function withGenerationToAccept(catalog: Catalog, context: JobContext): Promise<Catalog> {
+  return catalog.generations.some(({ clone }) => clone === true) ? probeGeneration(catalog, context) : catalog;
 }
 
 export function areBackupsAccepted(catalog: Catalog): boolean {

@@ -15,6 +15,7 @@ import { FACT_SCHEMA } from '../format/facts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
 import { isAfterRecovery, successionsOf, supersederOf } from './history/successions.ts';
 import { withEmptiedMarked } from './history/emptied.ts';
+import { cloneFactsOf, cloneLineagesOf, withClonesMarked } from './history/clones.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<Check['level']>[];
 
@@ -66,9 +67,15 @@ function combineBackups(
 ): Pick<Catalog, 'backups' | 'generations' | 'seams' | 'acceptances'> {
   const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
   const records = successionsOf({ acceptances: sorted });
-  const dated = sortByDataAge(withImportTimes(withSameLineages(found)), (backup) => records.some((each) => isAfterRecovery(backup, each)));
-  const withSuperseders =
-    records.length === 0 ? dated : dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
+  const clones = new Set([...cloneLineagesOf(found, sorted), ...cloneFactsOf(sorted).map(({ lineage }) => lineage)]);
+  const dated = sortByDataAge(
+    withImportTimes(withSameLineages(found)),
+    (backup) => clones.has(backup.manifest.lineage) || records.some((each) => isAfterRecovery(backup, each)),
+  );
+  const withSuperseders = withClonesMarked(
+    dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) })),
+    sorted,
+  );
   const backups = withEmptiedMarked(withLaggingMarked(withSuperseders), confirmedLineages(dated, sorted));
   const generations = generationsOf(backups, sorted);
   return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
@@ -89,7 +96,8 @@ export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances:
   });
   const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
   const backup = { id, cluster, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...facts } as const;
-  return { ...catalog, ...combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]) };
+  const combined = combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]);
+  return { ...catalog, ...combined, ...(catalog.running && { running: { lineage: manifest.lineage } }) };
 }
 
 /** Adds succession records that were read from etcd, because the stores may not have them yet. */

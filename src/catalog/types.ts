@@ -64,6 +64,8 @@ export interface Backup {
   readonly suspect: string | undefined;
   /** The ID of the cluster that counts instead of the one that took this backup. Such a backup is used only by its ID. */
   readonly supersededBy?: string | undefined;
+  /** Its generation is a clone. `supersededBy` is then the ID of the original. */
+  readonly clone?: true | undefined;
   /** The ID of an earlier, verified backup of this generation with a higher revision. Such a backup is used only by its ID. */
   readonly behind?: string | undefined;
   /** The ID of the last backup from before the cluster lost its data. Such a backup is used only by its ID. */
@@ -112,6 +114,8 @@ export interface Generation {
   readonly released: boolean;
   /** A later generation may actually be older: the timestamps are uncertain, and no manifest records the order. */
   readonly orderUnknown?: true;
+  /** See src/catalog/history/clones.ts. A clone is not accepted, and is listed before the cluster's own generations. */
+  readonly clone?: true;
 }
 
 /** See src/catalog/history/seams.ts. */
@@ -156,6 +160,8 @@ export interface Catalog {
   /** Sorted by the age of the data, oldest first. */
   readonly backups: readonly Backup[];
   readonly generations: readonly Generation[];
+  /** The lineage of the cluster that this process works for; undefined if it has none. Absent if the current one is assumed. */
+  readonly running?: { readonly lineage: string | undefined };
   readonly seams: readonly Seam[];
   readonly acceptances: readonly Acceptance[];
   /** The anomalies. The name `oddities` is part of the JSON output. */

@@ -8,6 +8,7 @@ import { periodStart } from '../retention/period.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
 import { contestedIdsOf } from '../catalog/history/successions.ts';
+import { foreignBackups } from '../catalog/history/running.ts';
 
 type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'> & { readonly stores?: readonly string[] };
 
@@ -85,7 +86,9 @@ export function obsoleteSegments<S extends ListedSegment>(
   nowMs: number,
 ): S[] {
   if (keepMs === undefined || contestedIdsOf(catalog).size > 0) return [];
+  const foreign = new Set(foreignBackups(catalog, nowMs).map(({ lineage }) => lineage));
   return [...Map.groupBy(segments, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
+    if (foreign.has(lineage)) return [];
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
     const ranges = coverage(own);
     const bases = stores.flatMap((store) => basesOn(catalog, store, lineage));
@@ -157,7 +160,7 @@ export function windowStart(
   const isReplaced = backups.some(
     (backup) => later.includes(backup.manifest.lineage) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
   );
-  if (isReplaced) return undefined;
+  if (isReplaced && catalog.running?.lineage !== lineage) return undefined;
   const own = backups.filter(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
   return revisionClock(own, []).at(startMs) ?? 0n;
 }

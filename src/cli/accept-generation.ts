@@ -1,5 +1,12 @@
 /** The part of `accept-cluster` for a cluster that another tool has restored or rebuilt. */
-import { type AcceptancePlan, areBackupsAccepted, newestGenerationOf, planAcceptance, readLossOfFlag } from '../backup/acceptance.ts';
+import {
+  type AcceptancePlan,
+  areBackupsAccepted,
+  newestGenerationOf,
+  planAcceptance,
+  readLossOfFlag,
+  withGenerationToAccept,
+} from '../backup/acceptance.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -18,7 +25,8 @@ export function acceptGeneration(
   choose: (() => Promise<CommandResult | undefined>) | undefined,
 ): Promise<CommandResult> {
   const { loaded, options, context } = invocation;
-  return withCatalog(invocation, async ({ stores, cluster, settings, catalog }) => {
+  return withCatalog(invocation, async ({ stores, cluster, settings, catalog: listed }) => {
+    const catalog = await withGenerationToAccept(listed, context);
     const choice = areBackupsAccepted(catalog) ? await choose?.() : undefined;
     if (choice !== undefined) return choice;
 

@@ -19,6 +19,7 @@ const fullManifest: Required<Manifest> = {
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 1,
   empty: true,
+  retention: '0123abcd',
   voters: 3,
   proof: { revision: '1', compactRevision: '1', hash: 1, members: ['m1'], tookMs: 1, bytes: 1 },
   unproved: { code: 'x', reason: 'x' },

@@ -14,6 +14,7 @@ const full = sampleManifest({
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 3,
   empty: true,
+  retention: '0123abcd',
   proof: { revision: '41', compactRevision: '12', hash: 4_294_967_295, members: ['m1'] },
   disagreement: { members: ['m2'], reason: 'm2 differs from m1' },
   history: { relation: 'same', raftIndex: '50', records: ['41.0:09af'] },

@@ -102,6 +102,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
     encryption: oneOf('none', 'age'),
   }),
   keyCount: optional(integer),
+  retention: optional(text),
   empty: optional(onlyTrue),
   voters: optional(integer),
   proof: optional(readProof),

@@ -102,6 +102,8 @@ export interface Manifest {
     readonly records: readonly string[];
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
+  /** A digest of the retention rules of the process that took the backup. See src/catalog/history/forks.ts. */
+  readonly retention?: string;
   /** Names of the intended stores. */
   readonly stores: readonly string[];
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
@@ -240,13 +242,14 @@ export interface DrillStats {
   readonly etcd?: string;
 }
 
-export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended', 'succession'] as const;
+export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended', 'succession', 'clone'] as const;
 
 /**
  * A fact about a generation, stored as `checks/generations/<UTC>-<kind>-<random>.json`. Retention never deletes it.
  * `accept`: an operator accepted the generation. `restore`: a restore created the generation. `release`: the generation
  * is no longer protected. `ended`: the cluster was permanently decommissioned, so the age of its backups is not a
- * problem. `succession`: the cluster runs in place of another.
+ * problem. `succession`: the cluster runs in place of another. `clone`: an earlier generation took `backup` after this one
+ * had started.
  */
 export interface Acceptance {
   readonly schema: number;

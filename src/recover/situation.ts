@@ -197,7 +197,7 @@ async function probeStoredCluster(
   if (isSuperseded) return undefined;
 
   const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
-  const isRestored = clusterId !== manifest.clusterId && restores.some((each) => each.clusterId === clusterId);
+  const isRestored = clusterId !== manifest.clusterId && restores.some((each) => each.kind !== 'clone' && each.clusterId === clusterId);
   const members = accepted === newestBackup ? membersInBackup : await readMembersOf(accepted, context);
   const cluster = await probe.describe(manifest.clusterId, members);
   return { ...cluster, backupId: id, revision: BigInt(manifest.revision), isRestored };

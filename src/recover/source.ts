@@ -7,7 +7,7 @@ import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-d
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
-import { chooseBackup, newestAcceptedBackup } from '../restore/choose-backup.ts';
+import { chooseBackup, newestAcceptedBackup, acceptedBackups } from '../restore/choose-backup.ts';
 import { refused } from '../restore-build/errors.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../member-data/data-dir-source.ts';
@@ -150,9 +150,12 @@ interface Ranking {
   readonly damage: ErrorCode | undefined;
 }
 
-async function rank({ member }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<Ranking> {
+async function rank({ member, own }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<Ranking> {
+  const { catalog: listed } = context.inputs;
+  // The backup of an unaccepted cluster neither outranks a disk nor vouches for it.
+  const catalog = listed !== undefined && own !== undefined ? { ...listed, backups: acceptedBackups(listed) } : listed;
   // The members are compared separately, and without access there is no quorum to find.
-  const inputs = { ...context.inputs, access: undefined };
+  const inputs = { ...context.inputs, catalog, access: undefined };
   let damage: ErrorCode | undefined;
   const check = async (disk: DataSource): Promise<DataSource> => {
     // A readable disk is checked when it is opened.

@@ -72,6 +72,7 @@ function requireOneSelector({ reference, latest, at, revision }: BackupSelector)
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
 export function defectOf(backup: Backup): string | undefined {
   if (isImported(backup)) return 'it was imported';
+  if (backup.clone === true) return `it is from a clone (cluster ${backup.manifest.clusterId}), beside which the original kept running`;
   if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
   if (backup.emptiedAfter !== undefined) return `its cluster had lost the data of backup ${backup.emptiedAfter}`;
@@ -98,9 +99,13 @@ export function newestGoodBackup(catalog: Catalog): Backup {
  * Returns the backup that guards compare a cluster with. A schedule backs up whatever runs at the endpoints, so the
  * backup of an unaccepted cluster is no evidence that this cluster is the right one.
  */
-export function newestAcceptedBackup({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup | undefined {
+export function newestAcceptedBackup(catalog: Pick<Catalog, 'backups' | 'generations'>): Backup | undefined {
+  return acceptedBackups(catalog).findLast(isEligible);
+}
+
+export function acceptedBackups({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup[] {
   const unaccepted = new Set(generations.filter(({ accepted }) => !accepted).map(({ lineage }) => lineage));
-  return backups.findLast((backup) => isEligible(backup) && !unaccepted.has(backup.manifest.lineage));
+  return backups.filter(({ manifest }) => !unaccepted.has(manifest.lineage));
 }
 
 /** Whether some store lists all files of the backup. The files may still be damaged. */

@@ -32,7 +32,9 @@ export interface Doubt {
 /** A generation that nobody has accepted may be an unrelated cluster that wrote to the same store. */
 export function lineageOf(catalog: Pick<Catalog, 'generations' | 'acceptances'> | undefined): string[] {
   const { generations = [], acceptances = [] } = catalog ?? {};
-  return [...generations.filter(({ accepted }) => accepted), ...acceptances].map(({ clusterId }) => clusterId);
+  return [...generations.filter(({ accepted }) => accepted), ...acceptances.filter(({ kind }) => kind !== 'clone')].map(
+    ({ clusterId }) => clusterId,
+  );
 }
 
 /** @returns undefined if the data belongs to the source's cluster or lineage, or is too damaged to tell */

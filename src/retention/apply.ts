@@ -113,7 +113,7 @@ function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs
 function generationOf(lineage: string, { backups, generations, nowMs }: GuardInput): Generation {
   const index = generations.findIndex((each) => each.lineage === lineage);
   const own = generations[index];
-  const later = generations.slice(index + 1);
+  const later = generations.slice(index + 1).filter(({ clone }) => clone !== true);
   // Backups from a different history justify a removal only if they are definitely newer.
   const isReleased = own?.released === true && own.orderUnknown !== true;
   const lineages = new Set([own, ...(isReleased ? later : [])].map((each) => each?.lineage));

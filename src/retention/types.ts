@@ -54,6 +54,8 @@ export interface RetentionInput {
     readonly released: boolean;
     /** A later generation may actually be older. */
     readonly orderUnknown?: boolean;
+    /** It runs beside the other generations, and replaces none. */
+    readonly clone?: boolean;
   }[];
   /** Backups that may start a different history, and are not accepted yet. This store may not have them. */
   readonly seams?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];

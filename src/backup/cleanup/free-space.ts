@@ -17,6 +17,7 @@ import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import { probeOwnerOfRules } from '../../changes/own-generation.ts';
 
 export interface FreeSpaceRequest {
   /** All open stores of the cluster. */
@@ -83,8 +84,9 @@ async function findExpendable(store: Store, { stores, catalog, cluster, copyOf, 
   const unlisted = [...catalog.unreachable, ...unlistedChanges(changes)];
   const listed = stores.filter(({ name }) => !unlisted.some((each) => each.store === name));
   if (!listed.includes(store)) return [];
+  const owned = await probeOwnerOfRules(catalog, context);
   return (
-    expendableBackups(retentionInputOn(catalog, store.name, cluster.retention, context.now(), changes))
+    expendableBackups(retentionInputOn(owned, store.name, cluster.retention, context.now(), changes))
       // A second copy of one backup is not worth the only copy of another.
       .filter(({ id, waitsFor }) => copyOf === undefined || (waitsFor === undefined && id !== copyOf))
       .map((verdict) => ({ ...verdict, listed }))

@@ -24,6 +24,7 @@ import { isDataUnclear } from '../../catalog/retention-view.ts';
 import { APPEND_ONLY_REASON, removalFailureText, requirePermission } from '../../store/append-only.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
+import { probeOwnerOfRules } from '../../changes/own-generation.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -66,7 +67,8 @@ export async function pruneCluster(
   context: JobContext,
 ): Promise<PruneResult> {
   const { now } = context;
-  const catalog = earlier ?? (await readTrustedCatalog(stores, cluster, context, { cache }));
+  const listing = earlier ?? (await readTrustedCatalog(stores, cluster, context, { cache }));
+  const catalog = await probeOwnerOfRules(listing, context);
   const changes = await readClusterChanges(stores, catalog, context);
   const skipped = [...catalog.unreachable, ...unlistedChanges(changes)].map(({ store, error }) => ({ store, message: error.message }));
   const at = now();

@@ -11,6 +11,7 @@ import { policyOn } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
+import { foreignBackups } from '../../catalog/history/running.ts';
 
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function retentionInputOn(
@@ -24,7 +25,7 @@ export function retentionInputOn(
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
   const last = lastOfTheirKind(catalog, ({ copies }) => copies.filter((copy) => copy.store === store && copy.manifest === 'present'));
   return {
-    ...retentionView(catalog, store, [...last, ...needed]),
+    ...retentionView(catalog, store, [...last, ...needed, ...foreignBackups(catalog, nowMs)]),
     policy: policyOn(policy, store),
     nowMs,
     waits: waitsOn(catalog, store, policy, nowMs, changes),

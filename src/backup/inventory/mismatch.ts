@@ -5,13 +5,24 @@ import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
 import { command } from '../../util/quote.ts';
 
 export interface Mismatch {
-  readonly kind: 'emptied' | 'unaccepted';
+  readonly kind: 'clone' | 'emptied' | 'unaccepted';
   readonly message: string;
   readonly remedy: string;
 }
 
+/** A command that accepts the cluster completes the sentence. */
+export const CLONE_REMEDY =
+  'give the clone a name of its own, with --cluster or under `clusters` in the configuration file. Only if it replaces the other cluster, stop that one, and run';
+
+export function describeClone({ cluster }: Catalog): string {
+  return `this cluster is a clone: the cluster that was backed up as ${cluster} before it has continued to take backups`;
+}
+
 /** @param generation that of the running cluster */
 export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
+  if (generation.clone === true)
+    return { kind: 'clone', message: describeClone(catalog), remedy: `To back up both, ${CLONE_REMEDY} \`etcd-warden accept-cluster\`` };
+
   const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === generation.lineage);
   const loss = dataLossOf(catalog, newest);
   if (loss !== undefined)

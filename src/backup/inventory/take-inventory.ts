@@ -11,6 +11,7 @@ import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { contentsOf, type Listing, lossAfter, lossesSince } from './losses.ts';
+import { probeGeneration } from '../../changes/own-generation.ts';
 
 export interface InventoryRequest {
   /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
@@ -89,10 +90,11 @@ async function listStores(
   context: InventoryContext,
   { graceMs }: InventoryRequest,
 ): Promise<Listing> {
-  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
+  const listed = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(context.config),
     timeoutMs: graceMs === undefined ? undefined : () => graceMs,
   });
+  const catalog = await probeGeneration(listed, context);
   if (cluster.changes.keepMs === undefined) return { catalog, changes: undefined };
   return readChangesAndBases(stores, catalog, context);
 }

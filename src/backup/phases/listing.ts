@@ -6,10 +6,10 @@ import { trustOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { SLOW_STORE_GRACE_MS } from '../take/destinations.ts';
-import { observedClusterOf } from '../take/generation.ts';
 import { learnSuccessions, runningRelatives, supersededWarning } from '../take/succession.ts';
 import type { BackupRun, SnapshotRun } from './backup-run.ts';
 import type { PublishedBackup, UnpublishedBackup } from './publish-backup.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
 const HISTORY_LISTING_TIMEOUT_MS = 30_000;

@@ -6,9 +6,9 @@ import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { isMajorityDown } from '../../etcd/cluster/presence.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { observedClusterOf } from '../take/generation.ts';
 import type { BackupRun } from './backup-run.ts';
 import { listStores } from './listing.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** If etcd cannot grant the lock, the backup continues with a warning. The caller releases the lock, also after an error. */
 export async function probeAndLock(run: BackupRun): Promise<ClusterView> {

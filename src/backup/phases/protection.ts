@@ -5,6 +5,7 @@ import { asError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { SnapshotRun } from './backup-run.ts';
+import { backupsOfCluster } from '../../catalog/history/successions.ts';
 
 /** A key that cannot be loaded is only a warning, because a backup without a signature is better than none. */
 export function openSigner(run: SnapshotRun): Signer | undefined {
@@ -20,7 +21,7 @@ export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefine
   const { request, cluster, catalog, context } = run;
   const encrypted = cluster.encryption.recipients.length > 0;
   if (request.acceptLessProtection !== true) {
-    const lapses = lapsesOf(catalog.backups, { encrypted, signed: signer !== undefined, files });
+    const lapses = lapsesOf(backupsOfCluster(catalog, undefined), { encrypted, signed: signer !== undefined, files });
     // Put these warnings first: the next backup inherits them, and a manifest keeps only the first warnings.
     run.warnings.unshift(...lapses);
     for (const { code, message } of lapses) context.logger.warn({ code }, message);

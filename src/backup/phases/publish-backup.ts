@@ -1,5 +1,5 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { writeAcceptance } from '../../catalog/facts.ts';
 import { hex } from '../../etcd/ids.ts';
 import { FACT_SCHEMA } from '../../format/facts.ts';
@@ -18,6 +18,9 @@ import type { StoreResult } from '../take/uploads.ts';
 import { recordSlot } from './already-taken.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import type { StoreSpace } from './space.ts';
+import { generationsOutlivedBy } from '../../catalog/history/running.ts';
+import { describePolicy } from '../../retention/rules.ts';
+import { rulesByStore } from '../../retention/stores.ts';
 
 export interface UnpublishedBackup {
   readonly manifest: Manifest;
@@ -31,7 +34,7 @@ export interface UnpublishedBackup {
 
 export interface PublishedBackup {
   readonly result: BackupResult;
-  /** The acceptance that was stored with the backup, if there is one. */
+  /** The facts about generations that were stored with the backup. */
   readonly acceptances: readonly Acceptance[];
 }
 
@@ -48,11 +51,17 @@ export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSna
     label: request.label ?? cluster.backup.label,
     totalMs: performance.now() - run.startedMs,
     stores: targetStoresOf(cluster),
+    retention: rulesDigestOf(cluster),
     warnings: run.warnings,
     voters: view.listed === undefined ? undefined : view.voters,
   });
   if (manifest.suspect !== undefined) logger.error({ id, reason: manifest.suspect }, 'the backup is suspect');
   return manifest;
+}
+
+function rulesDigestOf({ retention, changes }: SnapshotRun['cluster']): string {
+  const rules = JSON.stringify([describePolicy(retention), rulesByStore(retention), changes.keepMs]);
+  return createHash('sha256').update(rules).digest('hex').slice(0, 8);
 }
 
 function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: CheckedSnapshot): void {
@@ -64,6 +73,11 @@ function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: Check
       `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
     );
   }
+  for (const clone of generationsOutlivedBy(run.catalog, assignment.lineage))
+    run.warn(
+      'other-cluster',
+      `another cluster (${clone.clusterId}) has stored backups under this name since ${clone.firstId}; they are now used only by their ID`,
+    );
   const { clusterId } = streamed.candidate.status;
   const { clusterIdAtEnd } = streamed;
   if (clusterIdAtEnd !== clusterId)
@@ -76,20 +90,20 @@ function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: Check
  */
 export async function publishBackup(run: SnapshotRun, backup: UnpublishedBackup, space: StoreSpace): Promise<PublishedBackup> {
   const { manifest, snapshot, files } = backup;
-  const acceptance = acceptanceOf(backup, run.context.now());
-  const [stores] = await Promise.all([publishOnStores(run, backup, acceptance, space), files?.storeSeparately()]);
+  const acceptances = generationFactsOf(backup, run.catalog, run.context.now());
+  const [stores] = await Promise.all([publishOnStores(run, backup, acceptances, space), files?.storeSeparately()]);
 
   const result = resultOf(manifest, snapshot, stores, performance.now() - run.startedMs, files?.result());
   const { id, revision, outcome, storedBytes, durationMs } = result;
   const provedBy = manifest.proof?.members;
   run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy }, LOG_MESSAGES.backupPublished);
-  return { result, acceptances: acceptance === undefined ? [] : [acceptance] };
+  return { result, acceptances };
 }
 
 async function publishOnStores(
   run: SnapshotRun,
   backup: UnpublishedBackup,
-  acceptance: Acceptance | undefined,
+  acceptances: readonly Acceptance[],
   space: StoreSpace,
 ): Promise<StoreResult[]> {
   const { destinations } = run;
@@ -117,7 +131,7 @@ async function publishOnStores(
     async beforeManifest(store) {
       await files?.storeOn(store);
       // A crash before the manifest is written is harmless: the acceptance of a lineage without backups has no effect.
-      if (acceptance !== undefined) await storeAcceptance(run, store, acceptance, signer);
+      for (const acceptance of acceptances) await storeAcceptance(run, store, acceptance, signer);
     },
     freeUpSpace: space.canFreeUp ? space.freeUpAfterFailedWrite.bind(space) : undefined,
     uploadTo,
@@ -138,12 +152,14 @@ async function publishOnStores(
   return destinations.results(published);
 }
 
-/** @returns undefined unless the caller accepts a generation with this backup */
-function acceptanceOf({ manifest, snapshot }: UnpublishedBackup, now: Date): Acceptance | undefined {
+/** Records the clones that this backup reveals, and the generation that the caller accepts with it. */
+function generationFactsOf({ manifest, snapshot }: UnpublishedBackup, catalog: SnapshotRun['catalog'], now: Date): Acceptance[] {
+  const common = { schema: FACT_SCHEMA, time: now.toISOString(), tool: toolName, backup: manifest.id };
+  const clones = generationsOutlivedBy(catalog, manifest.lineage);
+  const facts = clones.map(({ lineage, clusterId }): Acceptance => ({ ...common, kind: 'clone', lineage, clusterId }));
   const reason = snapshot.assignment.accepts;
-  if (reason === undefined) return undefined;
-  const { id, lineage, clusterId } = manifest;
-  return { schema: FACT_SCHEMA, time: now.toISOString(), tool: toolName, kind: 'accept', lineage, clusterId, backup: id, reason };
+  if (reason !== undefined) facts.push({ ...common, kind: 'accept', lineage: manifest.lineage, clusterId: manifest.clusterId, reason });
+  return facts;
 }
 
 async function storeAcceptance(run: SnapshotRun, store: Store, acceptance: Acceptance, signer: Signer | undefined): Promise<void> {

@@ -5,12 +5,12 @@ import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { memberFailureOf } from '../take/attempt.ts';
-import { observedClusterOf } from '../take/generation.ts';
 import { lagWarning } from '../take/lag.ts';
 import { noSnapshotError, receiveFrom, type SnapshotTarget, type StreamedSnapshot } from '../take/member-snapshot.ts';
 import { SideChoice } from '../take/side-choice.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import type { RunningChecks } from './checks.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 interface Sources {
   /** In the order in which to try them. */

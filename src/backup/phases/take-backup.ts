@@ -9,7 +9,6 @@ import { WardenError } from '../../errors.ts';
 import { newId } from '../../format/ids.ts';
 import type { Store } from '../../store/types.ts';
 import type { BackupFiles } from '../files/files.ts';
-import { assignLineage } from '../take/generation.ts';
 import { skippedResult } from '../take/manifest.ts';
 import type { StreamedSnapshot } from '../take/member-snapshot.ts';
 import { isSlotServed, reuseConcurrentBackup } from './already-taken.ts';
@@ -17,6 +16,7 @@ import { type BackupHooks, type BackupRequest, type BackupRun, openRun, type Sna
 import { buildKeyIndex } from './build-index.ts';
 import { finishChecks, startChecks } from './checks.ts';
 import { startReadingHostFiles } from './host-files.ts';
+import { chooseLineage } from './lineage.ts';
 import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
 import { probeAgainIfStale, probeAndLock } from './lock.ts';
 import { openSigner, warnOfLessProtection } from './protection.ts';
@@ -45,15 +45,15 @@ export async function takeBackup(
 
 /** Decides whether a new snapshot is needed, and then takes it. */
 async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
-  const { request, cluster, lock, context } = run;
+  const { cluster, lock, context } = run;
   try {
     const initialView = await probeAndLock(run);
     // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
-    const catalog = await listStores(run, initialView);
-    warnIfSuperseded(run, catalog, initialView);
+    const listed = await listStores(run, initialView);
+    warnIfSuperseded(run, listed, initialView);
     // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
-    const view = await probeAgainIfStale(run, catalog, initialView);
-    const assignment = assignLineage(catalog, view, request, randomBytes);
+    const view = await probeAgainIfStale(run, listed, initialView);
+    const { catalog, assignment } = await chooseLineage(run, listed, view);
 
     if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
     const reused = reuseConcurrentBackup(run, assignment, initialView);

@@ -2,7 +2,8 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
-import { type LineageAssignment, observedClusterOf } from './generation.ts';
+import { type LineageAssignment } from './generation.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /**
  * Whether the newest backup satisfies the command's request. Every backup ends with a write to etcd, which releases its

@@ -4,16 +4,15 @@
  * {@link refineAssignment} later refines the assignment with the records of the snapshot.
  */
 import type { Comparison } from '../../catalog/history/fingerprints.ts';
-import { announcedRestore, detectGeneration, generationFor, type ObservedCluster } from '../../catalog/history/generations.ts';
+import { announcedRestore, detectGeneration, generationFor } from '../../catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
-import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { newLineage, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
 import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
 import { howToRecover } from '../inventory/mismatch.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 export interface LineageAssignment {
   readonly lineage: string;
@@ -48,7 +47,10 @@ export function assignLineage(catalog: Catalog, view: ClusterView, request: Hist
   if (verdict.kind === 'same') {
     const { lineage, parent } = verdict;
     const isUncertain = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
-    const accepts = request.acceptCluster && (current?.accepted === false || isUncertain) ? 'backup --accept-cluster' : undefined;
+    const isBesideOther =
+      catalog.running !== undefined && (current !== catalog.generations.at(-1) || catalog.generations.some(({ clone }) => clone === true));
+    const accepts =
+      request.acceptCluster && (current?.accepted === false || isUncertain || isBesideOther) ? 'backup --accept-cluster' : undefined;
     return { ...ASSIGNMENT_DEFAULTS, lineage, relation: 'assumed', parent: catalog.backups.find(({ id }) => id === parent), accepts };
   }
   const { previous, reason } = verdict;
@@ -125,16 +127,4 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
     });
   }
   return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };
-}
-
-/** Uses the highest values of all members, because a lagging member would look like a history that moved back. */
-export function observedClusterOf(view: ClusterView): ObservedCluster {
-  const statuses = statusesOf(view);
-  const highest = (values: readonly bigint[]): bigint => values.reduce((a, b) => (a > b ? a : b), 0n);
-  return {
-    clusterId: hex(view.clusterId),
-    revision: highest(statuses.map((status) => status.revision)),
-    raftTerm: highest(statuses.map((status) => status.raftTerm)),
-    raftIndex: highest(statuses.map((status) => status.raftIndex)),
-  };
 }

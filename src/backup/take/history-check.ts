@@ -8,7 +8,8 @@ import type { Candidate, ClusterView } from '../../etcd/types.ts';
 import type { RandomBytes } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
-import { refineAssignment, type LineageAssignment, type HistoryRequest, observedClusterOf } from './generation.ts';
+import { refineAssignment, type LineageAssignment, type HistoryRequest } from './generation.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** If no record of the newest backup is left, earlier ones are compared. */
 const MAX_COMPARED_BACKUPS = 8;

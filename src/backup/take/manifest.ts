@@ -53,6 +53,7 @@ export interface CheckedSnapshot {
 export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'warnings'> {
   /** Undefined if no member returned the member list. */
   readonly voters?: number | undefined;
+  readonly retention: string;
   readonly startedAt: Date;
   readonly label: string | undefined;
   readonly totalMs: number;
@@ -65,7 +66,7 @@ export function composeManifest(
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
   const { encoded, head, scanResult, storageVersion } = attempt;
-  const { id, cluster, startedAt, label, stores, warnings, totalMs, voters } = facts;
+  const { id, cluster, startedAt, label, stores, warnings, totalMs, voters, retention } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
@@ -92,6 +93,7 @@ export function composeManifest(
     ...proofOf(verdict),
     history,
     timings: { streamMs: Math.round(attempt.streamMs), totalMs: Math.round(totalMs) },
+    retention,
     stores,
     warnings,
     ...(files === undefined ? {} : { files }),

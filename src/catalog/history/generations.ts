@@ -9,6 +9,7 @@ import { isCertainlyBefore } from './order.ts';
 import { isImported, type Backup, type Catalog, type Generation } from '../types.ts';
 import { supersededBy } from '../../format/succession.ts';
 import { clusterIdsIn, relativesOf, successionsOf } from './successions.ts';
+import { cloneLineagesOf, withPromotedLast } from './clones.ts';
 
 /** Allows for clock skew, and for the last member being restored after the first backup. */
 const CLOCK_TOLERANCE_MS = 600_000;
@@ -24,7 +25,8 @@ export function generationsOf(
   acceptances: readonly Acceptance[],
 ): Generation[] {
   const firsts = firstBackupsOf(backups);
-  const started = firsts.filter((backup) => !isImported(backup));
+  const started = startsOf(backups, acceptances);
+  const clones = firsts.filter((first) => !isImported(first) && !started.includes(first));
   const records = successionsOf({ acceptances });
   const isSuperseded = ({ manifest }: Pick<Backup, 'manifest'>): boolean => supersededBy(records, manifest.clusterId) !== undefined;
   const accepted = confirmedLineages(backups, acceptances);
@@ -33,19 +35,27 @@ export function generationsOf(
   const current = started.findLast((first) => !isSuperseded(first));
   const hasWinner = started.some(({ manifest }) => supersededBy(records, started.at(-1)!.manifest.clusterId) === manifest.clusterId);
   const own = current !== undefined && hasWinner ? [...started.filter((first) => first !== current), current] : started;
-  return [...firsts.filter(isImported), ...own].map((first) => ({
+  return [...firsts.filter(isImported), ...clones, ...own].map((first) => ({
     lineage: first.manifest.lineage,
     clusterId: first.manifest.clusterId,
     firstId: first.id,
-    accepted: started.indexOf(first) <= Math.max(0, lastAccepted) || isSuperseded(first),
+    accepted: !clones.includes(first) && (started.indexOf(first) <= Math.max(0, lastAccepted) || isSuperseded(first)),
     released: acceptances.some(({ kind, lineage }) => kind === 'release' && lineage === first.manifest.lineage),
-    ...(isOrderKnown(first, own, backups) ? {} : { orderUnknown: true }),
+    ...(clones.includes(first) || isOrderKnown(first, own, backups) ? {} : { orderUnknown: true }),
+    ...(clones.includes(first) && { clone: true }),
   }));
+}
+
+/** Returns the first backup of each generation that is neither imported nor a clone, oldest first. */
+function startsOf<T extends Pick<Backup, 'id' | 'timeMs' | 'manifest'>>(backups: readonly T[], acceptances: readonly Acceptance[]): T[] {
+  const clones = cloneLineagesOf(backups, acceptances);
+  const firsts = firstBackupsOf(backups).filter((first) => !isImported(first) && !clones.has(first.manifest.lineage));
+  return withPromotedLast(firsts, acceptances);
 }
 
 /** Returns the first lineage, and those that an operator, a restore or a recovery has named. Others are at most accepted with a later one. */
 export function confirmedLineages(
-  backups: readonly Pick<Backup, 'timeMs' | 'manifest'>[],
+  backups: readonly Pick<Backup, 'id' | 'timeMs' | 'manifest'>[],
   acceptances: readonly Acceptance[],
 ): ReadonlySet<string> {
   const started = firstBackupsOf(backups).filter((backup) => !isImported(backup));
@@ -54,7 +64,7 @@ export function confirmedLineages(
     ({ successor }) => started.find(({ manifest }) => manifest.clusterId === successor) ?? [],
   );
   return new Set([
-    ...[...started.slice(0, 1), ...successors].map(({ manifest }) => manifest.lineage),
+    ...[...startsOf(backups, acceptances).slice(0, 1), ...successors].map(({ manifest }) => manifest.lineage),
     ...acceptances.flatMap((each) => acceptedLineage(each, started) ?? []),
   ]);
 }
@@ -77,17 +87,19 @@ export function currentGeneration(generations: readonly Generation[]): Generatio
 
 /**
  * Returns the generation that a running cluster should continue. After a recovery, the old cluster and its successor
- * each continue their own, or they would start a new one with every backup.
+ * each continue their own, or they would start a new one with every backup. So do a clone and its original.
  */
 export function generationFor(
-  catalog: Pick<Catalog, 'generations' | 'acceptances'>,
+  catalog: Pick<Catalog, 'generations' | 'acceptances' | 'running'>,
   clusterId: string | undefined,
 ): Generation | undefined {
+  const identified = catalog.generations.find(({ lineage }) => lineage === catalog.running?.lineage);
+  if (identified !== undefined) return identified;
   const current = currentGeneration(catalog.generations);
   if (current === undefined || clusterId === undefined) return current;
   const isBeside = relativesOf(catalog, clusterId).has(current.clusterId) || supersededBy(successionsOf(catalog), clusterId) !== undefined;
   const own = catalog.generations.findLast((each) => each.clusterId === clusterId && each.lineage !== IMPORTED_LINEAGE);
-  return (isBeside ? own : undefined) ?? current;
+  return (isBeside || own?.clone === true ? own : undefined) ?? current;
 }
 
 /** Returns the number of voters before the restore that created the running cluster, if a backup recorded it. */
@@ -121,14 +133,28 @@ export function acceptedClusterIds({
   const accepted = generations.filter((each) => each.accepted && each.lineage !== IMPORTED_LINEAGE);
   const newest = backups.findLast(({ manifest }) => manifest.lineage === accepted.at(-1)?.lineage);
   const restores = acceptances.filter(({ kind, time }) => kind === 'restore' && (newest === undefined || Date.parse(time) > newest.timeMs));
-  return [...accepted, ...restores].flatMap(({ clusterId }) => clusterId ?? []);
+  // If a clone and its original compete for the same members, it is no clone: the old cluster has returned after a restore.
+  const undecided = acceptances.slice(acceptances.findLastIndex(({ kind }) => kind === 'accept') + 1);
+  const ofClones = undecided.filter(
+    ({ kind, lineage, clusterId }) =>
+      kind === 'restore' &&
+      lineage === accepted.at(-1)?.lineage &&
+      generations.some((each) => each.clone === true && each.clusterId === clusterId),
+  );
+  return [...accepted, ...ofClones, ...restores].flatMap(({ clusterId }) => clusterId ?? []);
 }
 
 /** Returns the lineages that precede this one, newest first, as manifests record them. */
 export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, lineage: string): string[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
   // All existing generations precede a history that starts now. Afterwards, only its manifests record which those were.
-  const before = own.length > 0 ? [] : generations.map((each) => each.lineage).reverse();
+  const before =
+    own.length > 0
+      ? []
+      : generations
+          .filter(({ clone }) => clone !== true)
+          .map((each) => each.lineage)
+          .reverse();
   const named = (own.length > 0 ? own : backups).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
   return [...new Set([...before, ...named])].filter((each) => each !== lineage && each !== IMPORTED_LINEAGE).slice(0, MAX_EARLIER_LINEAGES);
 }
@@ -165,7 +191,8 @@ export function detectGeneration(
   return reason === undefined ? { kind: 'same', lineage, parent: backups.at(-1)!.id } : { kind: 'new', previous: lineage, reason };
 }
 
-function newGenerationReason(observed: ObservedCluster, current: Generation, backups: readonly Backup[]): string | undefined {
+/** @returns undefined if the ID and the counters of the cluster are consistent with these backups */
+export function newGenerationReason(observed: ObservedCluster, current: Generation, backups: readonly Backup[]): string | undefined {
   if (observed.clusterId !== current.clusterId)
     return `the cluster ID is ${observed.clusterId}, but the last backups are from cluster ${current.clusterId}`;
   // The revision and raft state of a suspect backup may be as damaged as its data.

@@ -47,12 +47,20 @@ export function contestedIdsOf(catalog: Pick<Catalog, 'acceptances'>): ReadonlyS
 
 /**
  * Returns the backups that count for the schedule and the backup age of a running cluster. A backup of its predecessor
- * or successor does not protect it.
+ * or successor does not protect it, nor does one of its clone or original.
  * @param clusterId undefined if the running cluster is unknown
  */
-export function backupsOfCluster(catalog: Pick<Catalog, 'backups' | 'acceptances'>, clusterId: string | undefined): Backup[] {
+export function backupsOfCluster(
+  catalog: Pick<Catalog, 'backups' | 'acceptances' | 'generations' | 'running'>,
+  clusterId: string | undefined,
+): Backup[] {
+  const beside = catalog.generations.slice(0, -1).find(({ lineage }) => lineage === catalog.running?.lineage);
+  if (beside !== undefined) return catalog.backups.filter(({ manifest }) => manifest.lineage === beside.lineage);
   const isRelated = clusterId !== undefined && relativesOf(catalog, clusterId).size > 0;
   return catalog.backups.filter(
-    (backup) => !isImported(backup) && (isRelated ? backup.manifest.clusterId === clusterId : backup.supersededBy === undefined),
+    (backup) =>
+      !isImported(backup) &&
+      backup.clone !== true &&
+      (isRelated ? backup.manifest.clusterId === clusterId : backup.supersededBy === undefined),
   );
 }

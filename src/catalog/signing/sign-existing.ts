@@ -17,6 +17,8 @@ export interface UnsignedObjects {
   /** The newest generation that an operator or a restore accepted without a valid signature. */
   readonly accepted: Generation | undefined;
   readonly released: readonly Generation[];
+  /** The generations that only unsigned facts mark as clones. */
+  readonly clones: readonly Generation[];
 }
 
 export interface UnsignedBackup {
@@ -54,6 +56,7 @@ export async function findUnsigned(
       .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans) })),
     accepted: accepted === undefined || stateIn(signed, accepted.lineage)?.accepted === true ? undefined : accepted,
     released: all.generations.filter(({ lineage, released }) => released && stateIn(signed, lineage)?.released !== true),
+    clones: all.generations.filter(({ lineage, clone }) => clone === true && stateIn(signed, lineage)?.clone !== true),
   };
 }
 
@@ -91,11 +94,11 @@ export async function signObjects(
   return writeCheck(stores, cluster, { kind: 'verify', id, store, level: 'stored', outcome: 'inconclusive', objects }, context);
 }
 
-/** Rewrites earlier acceptances and releases with a signature. */
+/** Rewrites earlier facts about generations with a signature. */
 export async function signGenerations(
   stores: readonly Store[],
   cluster: string,
-  { accepted, released, backups }: UnsignedObjects,
+  { accepted, released, clones, backups }: UnsignedObjects,
   context: FactContext & { readonly signer: Signer },
 ): Promise<void> {
   const reason = 'accepted before signatures were checked';
@@ -106,6 +109,8 @@ export async function signGenerations(
   }
   for (const { lineage, clusterId } of released)
     await writeAcceptance(stores, cluster, { kind: 'release', lineage, clusterId, reason }, context);
+  for (const { lineage, clusterId, firstId } of clones)
+    await writeAcceptance(stores, cluster, { kind: 'clone', lineage, clusterId, backup: firstId }, context);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Reads what a recorder must know about the cluster and its backups before it starts. */
-import { detectGeneration, type DetectedGeneration, type ObservedCluster } from '../../catalog/history/generations.ts';
+import { detectGeneration, type DetectedGeneration } from '../../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import type { Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -11,6 +11,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { NewestBackup } from './start-position.ts';
+import { type RunningCluster, withRunningGeneration } from './running-generation.ts';
 
 /**
  * Queries one member after a linearizable read, because a lagging member would look like a rollback. The read also
@@ -22,7 +23,7 @@ import type { NewestBackup } from './start-position.ts';
 export async function connectToCluster(
   access: ClusterAccess,
   { signal, logger, avoid }: { readonly signal: AbortSignal; readonly logger: Logger; readonly avoid?: string | undefined },
-): Promise<ObservedCluster & { readonly client: MemberClient }> {
+): Promise<RunningCluster & { readonly client: MemberClient }> {
   const view = await probeCluster(access, { signal, logger });
   const members = chooseMembers(view, 'follower');
   const best = members.find(({ status }) => status.endpoint !== avoid) ?? members[0];
@@ -31,7 +32,7 @@ export async function connectToCluster(
   try {
     await client.linearizableRead(signal);
     const { clusterId, revision, raftTerm, raftIndex } = await client.status(signal);
-    return { clusterId: hex(clusterId), revision, raftTerm, raftIndex, client };
+    return { clusterId: hex(clusterId), revision, raftTerm, raftIndex, access, endpoint: best.status.endpoint, client };
   } catch (error) {
     client.close();
     throw error;
@@ -49,7 +50,7 @@ export interface KnownBackups {
 export async function readBackups(
   stores: readonly Store[],
   cluster: string,
-  observed: ObservedCluster,
+  observed: RunningCluster,
   { config, signal }: { readonly config: Config; readonly signal: AbortSignal },
 ): Promise<KnownBackups> {
   const catalog = await readTrustedCatalog(
@@ -59,7 +60,7 @@ export async function readBackups(
     { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
   );
   if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
-  const generation = detectGeneration(catalog, observed);
+  const generation = detectGeneration(await withRunningGeneration(catalog, observed, signal), observed);
   if (generation.kind !== 'same') return { generation: generation.kind, backup: undefined };
   const { lineage } = generation;
   const own = catalog.backups.filter(

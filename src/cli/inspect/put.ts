@@ -1,5 +1,4 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
-import { observedClusterOf } from '../../backup/take/generation.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -27,6 +26,7 @@ import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { GetInvocation } from './flags.ts';
 import { keyJson, leaseJson } from './shared.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 interface PutTask {
   readonly snapshot: OpenedSnapshot;

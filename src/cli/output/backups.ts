@@ -41,8 +41,14 @@ export function age(ms: number): string {
 }
 
 function stateOf(backup: Backup): string {
-  const { state, suspect, emptiedAfter } = backup;
-  return [state, suspect !== undefined && 'suspect', isImported(backup) && 'imported', emptiedAfter !== undefined && 'emptied']
+  const { state, suspect, emptiedAfter, clone } = backup;
+  return [
+    state,
+    suspect !== undefined && 'suspect',
+    isImported(backup) && 'imported',
+    emptiedAfter !== undefined && 'emptied',
+    clone && 'clone',
+  ]
     .filter(Boolean)
     .join(', ');
 }
@@ -176,16 +182,22 @@ export function catalogNotes({ cluster, backups, generations, seams, oddities, u
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
     ...generations
       .filter(({ lineage }) => lineage !== IMPORTED_LINEAGE)
-      .flatMap(({ accepted, lineage, clusterId, firstId }, index) =>
-        accepted
+      .flatMap(({ accepted, clone, lineage, clusterId, firstId }, index) =>
+        accepted || clone === true
           ? []
           : [
               `generation ${index + 1} (${lineage}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed; ${accept}`,
             ],
       ),
+    ...generations
+      .filter(({ clone }) => clone === true)
+      .map(
+        ({ clusterId, firstId }) =>
+          `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own`,
+      ),
     ...Array.from(
       Map.groupBy(
-        backups.filter(({ supersededBy }) => supersededBy !== undefined),
+        backups.filter(({ supersededBy, clone }) => supersededBy !== undefined && clone !== true),
         ({ manifest }) => manifest.clusterId,
       ),
       ([clusterId, own]) =>

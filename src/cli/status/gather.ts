@@ -31,6 +31,7 @@ import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.
 import { quotaFindings } from './findings.ts';
 import type { StatusInvocation } from './flags.ts';
 import { firstBackupSince } from './holders.ts';
+import { identifyGeneration } from '../../changes/own-generation.ts';
 
 export interface StatusFacts {
   readonly cluster: ClusterConfig;
@@ -157,7 +158,8 @@ async function reviewStores(responses: Responses, etcd: EtcdFacts, context: JobC
   const { cluster, listing, work, probedAtMs } = responses;
   if (listing.kind !== 'listed') return listing;
   const probed = etcd.kind === 'probed' ? etcd : undefined;
-  const catalog = withSuccessions(listing.catalog, probed?.succession?.state.records ?? []);
+  const known = withSuccessions(listing.catalog, probed?.succession?.state.records ?? []);
+  const catalog = await identifyGeneration(known, probed && { view: probed.view, access: accessOf(cluster) }, context.signal);
   const sources = { ...listing, catalog, cluster, view: probed?.view, probedAtMs, elected: work?.elected };
   const gathered = await gatherBackupFacts(sources, context);
   const isNew = catalog.backups.length === 0 && listing.last.losses.length === 0;

@@ -48,7 +48,12 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   }
   const mismatch = inventory?.mismatch;
   if (mismatch !== undefined && mismatch.kind !== 'unaccepted')
-    findings.push({ code: 'generation-unaccepted', measured: mismatch.message, remedy: `${mismatch.remedy}.` });
+    findings.push({
+      code: 'generation-unaccepted',
+      measured: mismatch.message,
+      remedy: `${mismatch.remedy}.`,
+      ...(mismatch.kind === 'clone' && { isFinal: true }),
+    });
   else if (unaccepted !== undefined)
     findings.push({
       code: 'generation-unaccepted',

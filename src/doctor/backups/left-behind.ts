@@ -1,5 +1,4 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
-import { observedClusterOf } from '../../backup/take/generation.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -14,6 +13,8 @@ import { successionVerdictOf } from '../../succession/verdict.ts';
 import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
+import { identifyGeneration } from '../../changes/own-generation.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** To replay an old revision, etcd reads all later ones. `status` and the daemon run too often for a long replay. */
 const MAX_ROUTINE_REVISIONS = 20_000n;
@@ -27,7 +28,10 @@ export async function findWritesLeftBehind(
   effort: 'routine' | 'full',
 ): Promise<Finding[]> {
   const { cluster, view, access, context } = subject;
-  const { catalog } = backups;
+  const isIdentified = backups.catalog.running !== undefined;
+  const catalog = isIdentified ? backups.catalog : await identifyGeneration(backups.catalog, subject, context.signal);
+  // A clone and its original both lack the writes of the other, and neither should go back to them.
+  if (catalog.running !== undefined && catalog.running.lineage !== catalog.generations.at(-1)?.lineage) return [];
   const open = openBackupsOf(catalog);
   // A restore or `accept-cluster` has shown its own account.
   const isAnnounced = announcedRestore(catalog, hex(view.clusterId)) !== undefined;

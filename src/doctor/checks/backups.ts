@@ -25,6 +25,7 @@ import type { StoredBackups } from '../stored-backups.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
+import { identifyGeneration } from '../../changes/own-generation.ts';
 
 export const backups: Check = {
   name: 'backups',
@@ -64,7 +65,8 @@ async function checkBackups(
   const { cluster, context, succession, probedAtMs } = checkContext;
   const view = checkContext.view.members.length === 0 ? undefined : checkContext.view;
   const last = await readLastListing(cluster, context);
-  const { catalog, changes } = await readChangesAndBases(stores, withSuccessions(stored, succession?.records ?? []), context);
+  const known = await identifyGeneration(withSuccessions(stored, succession?.records ?? []), checkContext, context.signal);
+  const { catalog, changes } = await readChangesAndBases(stores, known, context);
   const work = view !== undefined && cluster.coordinate ? await readHolders(cluster, view, context) : undefined;
   const sources = { cluster, catalog, changes, last, view, probedAtMs, elected: work?.elected };
   const { facts, inventory, notes } = await gatherBackupFacts(sources, context);

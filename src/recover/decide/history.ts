@@ -4,10 +4,15 @@ import { isRunning, locationOf, ownClusterOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
 
+type NamedHost = Pick<HostFacts, 'name' | 'dataDir' | 'isPod'>;
+
 const EMPTIED = 'may have started without their data';
 
 /** For a cluster with a quorum, which is no proof that all is well. */
-export function findEmptiedQuorum(situation: SituationFacts, host: HostFacts): Refusal | undefined {
+export function findEmptiedQuorum(
+  situation: Pick<SituationFacts, 'clusters' | 'own' | 'displaced' | 'reported' | 'stored'>,
+  host: NamedHost,
+): Refusal | undefined {
   const { own, displaced, reported, stored } = situation;
   if (displaced !== undefined) {
     const onDisk = `${host.dataDir} belongs to cluster ${displaced.clusterId}, at revision ${displaced.revision}`;
@@ -67,7 +72,7 @@ export function sourceChoices({ dataDir, newestBackup }: Pick<HostFacts, 'dataDi
   return `${backup}, or ${command('--from-data-dir', dataDir)}`;
 }
 
-function keepOwnData(found: string, host: HostFacts): Refusal {
+function keepOwnData(found: string, host: NamedHost): Refusal {
   return new Refusal(
     'other-history',
     `${found}: the other members ${EMPTIED}`,
@@ -76,6 +81,6 @@ function keepOwnData(found: string, host: HostFacts): Refusal {
 }
 
 /** Says how the operator gives up the data of this member. */
-export function toReplace({ name, isPod }: HostFacts): string {
+export function toReplace({ name, isPod }: NamedHost): string {
   return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', name)}\``;
 }

@@ -8,7 +8,7 @@ import { createScratch } from '../../archive/scratch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { memberLabel } from '../../catalog/majority.ts';
 import { writeCheck } from '../../catalog/facts.ts';
-import { currentGeneration } from '../../catalog/history/generations.ts';
+import { generationFor } from '../../catalog/history/generations.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { factContext } from '../../catalog/signing/settings.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -31,6 +31,7 @@ import { provableBackups } from './history.ts';
 import { subjectOf } from './local.ts';
 import { prepareProofPlan } from './prepare-plan.ts';
 import { evaluateProof, type Verdict } from './verdict.ts';
+import { identifyGeneration, type ProbedCluster } from '../../changes/own-generation.ts';
 
 export interface ProveResult {
   readonly cluster: string;
@@ -69,7 +70,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
         access,
         catalog,
         view,
-        lineage: currentGeneration(catalog.generations)?.lineage,
+        lineage: await findOwnLineage(catalog, { view, access }, signal),
         identities: await loadIdentities(cluster),
         context: { ...context, signal },
         hashOptions: {
@@ -85,6 +86,11 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
   } finally {
     await coordination?.close();
   }
+}
+
+/** A copied VM has the cluster ID of its original, whose backups would look suspect to it. */
+async function findOwnLineage(catalog: Catalog, probed: ProbedCluster, signal: AbortSignal): Promise<string | undefined> {
+  return generationFor(await identifyGeneration(catalog, probed, signal), undefined)?.lineage;
 }
 
 interface ProveRun {

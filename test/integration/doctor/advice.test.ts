@@ -10,12 +10,13 @@ import { memberDown } from '../../support/advice/disasters/member-down.ts';
 import { foreignData } from '../../support/advice/disasters/foreign-data.ts';
 import { runScenario } from '../../support/advice/scenario.ts';
 import { seeded } from '../../support/random.ts';
+import { allEmptied } from '../../support/advice/disasters/all-emptied.ts';
 
 const SEED = 3;
 
 for (const disasters of variants(
   [[fullOfHistory, hostOff], [majorityGone]],
-  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff], [majorityEmptied]],
+  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff], [majorityEmptied], [allEmptied]],
 ))
   test.concurrent(`the printed commands help if ${disasters.map(({ name }) => name).join(', and ')}`, async () => {
     const { violations, entries } = await runScenario(disasters, seeded(SEED));

@@ -5,8 +5,9 @@ import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts
 import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import { variants } from '../../../tools/programs.ts';
 
-test.each([1, 40])(
+test.each(variants([1], [40]))(
   'after an etcd with %i keys has started empty, the next run and `latest` lead to the backup with the data',
   async (keys) => {
     const directory = temporaryDirectory('emptied');

@@ -65,6 +65,7 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
     },
   ],
   [/^only if a majority of the members is permanently lost/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
+  [/^if this cluster was rolled back or emptied/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
   [/certificate|\.crt\b/, 'renew-certificate', async (world) => world.certify()],
   // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
   [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],

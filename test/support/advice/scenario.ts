@@ -24,6 +24,9 @@ export function chooseDisasters(random: Random): readonly Disaster[] {
 export async function runScenario(disasters: readonly Disaster[], random: Random, log?: (sentence: string) => void): Promise<Transcript> {
   await using world = await createWorld({ tls: disasters.some(({ tls }) => tls === true) });
   for (const disaster of disasters) await disaster.make(world, random);
+  // The schedule is faster than the operator, and backs up whatever has taken the place of the data. That run may fail.
+  const needsRestore = disasters.some(({ duties = [] }) => duties.includes('restore'));
+  if (needsRestore) await world.shell(`etcd-warden run --once --config ${world.configFile}`);
   const firstCommand = random.below(2);
   const transcript = await followAdvice(stageOf(world), {
     duties: new Set(disasters.flatMap(({ duties = [] }) => duties)),

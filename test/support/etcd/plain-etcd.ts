@@ -9,6 +9,7 @@ export interface PlainEtcd {
   readonly etcdctl: (...args: readonly string[]) => Promise<string>;
   /** Writes `k1`=`v1` and so on, each in its own revision. */
   readonly fill: (keys: number) => Promise<void>;
+  signal(name: NodeJS.Signals): void;
   stop(): Promise<void>;
 }
 
@@ -40,5 +41,5 @@ export async function startPlainEtcd(minor: EtcdMinor, dataDir: string): Promise
     for (let index = 1; index <= keys; index += 1) await rpc.call('etcdserverpb.KV/Put', encode([1, `k${index}`], [2, `v${index}`]));
     rpc.close();
   };
-  return { endpoint, etcdctl, fill, stop: () => running.stop() };
+  return { endpoint, etcdctl, fill, signal: (name) => running.kill(name), stop: () => running.stop() };
 }

@@ -11,7 +11,8 @@ import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecis
 import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn } from './facts.ts';
 import { atAddress, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
-import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World } from './world.ts';
+import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World, generationOf } from './world.ts';
+import { ModelCatalog } from './catalog.ts';
 
 export const LATEST = '--latest';
 export const OWN_DATA = '--from-data-dir /data';
@@ -50,12 +51,14 @@ interface Planned<P = Plan> {
 function planOn(run: Run, command: Command): Planned {
   const { world, host, recorded } = run;
   const { journal, data } = host;
-  const backup = run.hasStore ? world.store.backups.at(-1) : undefined;
+  const catalog = new ModelCatalog(run.hasStore ? world.store.backups : [], (each) => world.store.accepted.has(generationOf(each)));
+  const accepted = catalog.accepted();
+  const backup = data === undefined ? catalog.newest() : accepted;
   let source: Data | undefined;
   const others = ({ situation }: Facts): Host[] =>
     situation!.clusters[0]!.members.filter(({ state }) => state === 'responds').map(({ name }) => world.host(name));
   const gather: { [Name in keyof GatheredFacts]: (facts: Facts) => GatheredFacts[Name] } = {
-    situation: () => readSituation(world, host, recorded, backup),
+    situation: () => readSituation(world, host, recorded, accepted, backup),
     superseded: () =>
       observe(world, host, (journal as ModelRebuild).rebuild.clusters, {
         ...recorded,
@@ -78,7 +81,8 @@ function planOn(run: Run, command: Command): Planned {
       const isOwnUsable = data !== undefined && supersededBy(facts.situation!.successions, data.clusterId) === undefined;
       const isBackupNewer = backup?.clusterId === data?.clusterId && backup !== undefined && revisionOf(backup) > revisionOf(data!);
       const byId = run.hasStore ? world.store.backups.find((each) => world.idOf(each) === command.named) : undefined;
-      source = byId ?? { [LATEST]: backup, [OWN_DATA]: data, '': isOwnUsable && !isBackupNewer ? data : backup }[command.named];
+      const named = command.named === LATEST ? catalog.latest() : byId;
+      source = named ?? { [OWN_DATA]: data, '': isOwnUsable && !isBackupNewer ? data : backup }[command.named];
       const running = others(facts).map(({ name, data: theirs }) => {
         return { name, endpoint: clientUrlOf(name), revision: revisionOf(theirs!), raftTerm: 1n, raftIndex: BigInt(theirs!.index) };
       });
@@ -109,7 +113,7 @@ function planOn(run: Run, command: Command): Planned {
       controlPlane: undefined,
       hasLostOldData: journal?.old !== undefined && !host.aside.includes(journal.old),
       hasStores: run.hasStore,
-      newestBackup: backup && world.idOf(backup),
+      newestBackup: accepted && world.idOf(accepted),
       backedUp: undefined,
     },
   };
@@ -215,6 +219,8 @@ function checkSource({ world, host, hasStore }: Run, { plan, facts, source }: Pl
   if (named === LATEST && hasStore && (plan.action === 'rebuild' || isUntouched) && !host.journal?.wasStopped) {
     if (used.writes !== world.store.backups.at(-1)!.writes) world.fail(`--latest on ${host.name} uses an older backup`);
   }
+  const isUnacceptedAndEmpty = used.writes.length === 0 && !world.store.accepted.has(generationOf(used));
+  if (named === LATEST && isUnacceptedAndEmpty) world.fail(`--latest on ${host.name} restores an emptied cluster`);
   if (named !== '' || plan.action === 'resume') return;
   const visible = [
     host,

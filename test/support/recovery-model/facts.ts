@@ -56,14 +56,21 @@ export function revisionOf({ writes }: Data): bigint {
   return BigInt(writes.length + 1);
 }
 
-export function readSituation(world: World, viewer: Host, recorded: Recorded, backup: Data | undefined): SituationFacts {
+/** @param backup the newest accepted backup; `newest` need not be accepted */
+export function readSituation(
+  world: World,
+  viewer: Host,
+  recorded: Recorded,
+  backup: Data | undefined,
+  newest: Data | undefined,
+): SituationFacts {
   const { data } = viewer;
   const responding = world.hosts.filter((host) => responds(viewer, host)).toSorted((a, b) => b.data!.index - a.data!.index);
   const successions = mergeSuccessions([...recorded.successions, ...responding.flatMap((host) => host.data!.records)]);
   const running = responding.find((host) =>
     data === undefined ? supersededBy(successions, host.data!.clusterId) === undefined : host.data!.clusterId === data.clusterId,
   )?.data;
-  const { clusterId, members = world.initial } = running ?? data ?? backup ?? {};
+  const { clusterId, members = world.initial } = running ?? data ?? newest ?? {};
   const configured = world.initial.map(({ name }) => name);
   const observed = observe(world, viewer, [describe(world, viewer, clusterId, members)], recorded, configured);
   const revisions = responding.flatMap((host) => (host.data!.clusterId === clusterId ? [revisionOf(host.data!)] : []));

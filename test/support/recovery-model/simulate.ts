@@ -144,6 +144,8 @@ class Story {
       this.#wipe(host);
       host.data = { clusterId: 'c0', history: 1, index: writes.length + 1, writes, members: world.initial, records: [] };
     }
+    // The schedule is often faster than the operator.
+    if (world.store.backups.length > 0 && world.chance(50)) world.store.backups.push({ ...others[0]!.data! });
   }
 
   typeSomething(): void {
@@ -223,7 +225,7 @@ class Story {
     if (world.chance(20)) this.#write();
   }
 
-  /** The daemon backs up the cluster that continues the backups. After a rollback or a manual restore, it opens a generation. */
+  /** The daemon backs up the cluster that continues the backups. After a rollback, a manual restore or an empty start, it opens a generation. */
   #write(): void {
     const { world } = this;
     for (const group of world.quorums()) {
@@ -236,7 +238,7 @@ class Story {
       const continues = last.clusterId === data!.clusterId && last.history === data!.history;
       const isNew =
         data!.history > last.history &&
-        world.isManual &&
+        (world.isManual || world.store.backups.length > 0) &&
         supersededBy(mergeSuccessions(world.store.records), data!.clusterId) === undefined;
       if (reachesStore && (continues || isNew) && world.chance(20)) world.store.backups.push({ ...data! });
     }

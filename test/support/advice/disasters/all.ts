@@ -15,6 +15,7 @@ import { divergedMember } from './diverged-member.ts';
 import { quorumLost } from './quorum-lost.ts';
 import { flappingLeader } from './flapping-leader.ts';
 import { wrongEndpoint } from './wrong-endpoint.ts';
+import { allEmptied } from './all-emptied.ts';
 
 /** Disasters are combined in this order, because a cluster without quorum cannot be filled. */
 export const DISASTERS: readonly Disaster[] = [
@@ -34,4 +35,5 @@ export const DISASTERS: readonly Disaster[] = [
   quorumLost,
   majorityGone,
   majorityEmptied,
+  allEmptied,
 ];

@@ -82,6 +82,8 @@ function dataOf({ backups, pods, journal }: SetWorld, { kind, name }: GivenUp): 
 function newRun(world: SetWorld, { member, clusters, histories }: SetRebuild, { named, lost }: SetCommand): ModelRun {
   const unfinished = isUnfinished(world.journal) ? world.journal : undefined;
   const kind = histories.kept.kind === 'backup' ? 'backup' : 'disk';
+  const backup = kind === 'backup' ? world.backups[Number(histories.kept.name)] : undefined;
+  if (world.isEmptied(backup)) world.fail('the backup of an emptied cluster is restored');
   return {
     mode: 'rebuild',
     state: 'running',
@@ -91,7 +93,7 @@ function newRun(world: SetWorld, { member, clusters, histories }: SetRebuild, { 
     lostAs: lost,
     hasStores: true,
     histories,
-    backup: kind === 'backup' ? world.backups.at(-1) : undefined,
+    backup,
     replicas: world.replicas === 0 ? (unfinished?.replicas ?? 0) : world.replicas,
     retention: unfinished?.retention,
     paused: unfinished?.paused ?? [],

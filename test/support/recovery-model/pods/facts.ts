@@ -3,7 +3,9 @@ import { accountOf } from '../../../../src/loss/account.ts';
 import type { Evidence, History, OtherHistory } from '../../../../src/loss/types.ts';
 import type { PodFacts, SetCommand, SetShape, Surroundings, Verdict, Volume } from '../../../../src/recover/decide/pods/types.ts';
 import { Refusal } from '../../../../src/recover/decide/refusal.ts';
-import { type Data, type ModelRun, type Pod, revisionOf, type SetWorld } from './world.ts';
+import { type Data, type ModelRun, type Pod, revisionOf, type SetWorld, FIRST_ID } from './world.ts';
+import { ModelCatalog } from '../catalog.ts';
+import { findEmptiedQuorum } from '../../../../src/recover/decide/history.ts';
 
 export function shapeOf({ replicas, deletesPvcs, hasGitOps }: SetWorld): SetShape {
   return { name: 'etcd', replicas, deletesPvcs, hasGitOps };
@@ -48,20 +50,45 @@ function ownHistoryOf(pod: Pod, kept: Data): OtherHistory[] {
 export function readVerdict(world: SetWorld, pod: Pod, command: SetCommand): Verdict {
   const quorum = world.quorum();
   if (quorum === undefined || command.named !== '') return proposeRebuild(world, pod, command);
+  const emptied = findEmptied(world, pod, quorum.data);
+  if (emptied !== undefined) throw emptied;
   const broken = world.pods.filter((each) => !quorum.pods.includes(each)).map(({ name }) => name);
   if (quorum.pods.includes(pod)) return { action: 'none', broken };
   const kept: History = { kind: 'cluster', name: quorum.data.clusterId, revision: revisionOf(quorum.data) };
   return { action: 'repair', loss: accountOf(kept, ownHistoryOf(pod, quorum.data)) };
 }
 
+/** A plan and a recovery announce their new cluster ID. Nobody accepts another history with the first ID. */
+function catalogOf({ backups }: SetWorld): ModelCatalog<Data> {
+  return new ModelCatalog(backups, ({ clusterId }) => clusterId !== FIRST_ID);
+}
+
+function namedBackupOf(world: SetWorld, named: string): Data | undefined {
+  return named === '--latest' ? catalogOf(world).latest() : world.backups.find((_, index) => named === `backup-${index}`);
+}
+
+/** Applies the guard of the hosts to a cluster that is behind its backups. */
+function findEmptied(world: SetWorld, { name, claim }: Pod, running: Data): Refusal | undefined {
+  const backup = catalogOf(world).accepted()!;
+  const [revision, reported] = [BigInt(revisionOf(backup)), BigInt(revisionOf(running))];
+  if (backup.clusterId === running.clusterId && revision <= reported) return undefined;
+  const backupId = `backup-${world.backups.lastIndexOf(backup)}`;
+  const stored = { clusterId: backup.clusterId, members: [], backupId, revision, isRestored: running.clusterId !== FIRST_ID };
+  return findEmptiedQuorum(
+    { clusters: [{ clusterId: running.clusterId, members: [] }], own: undefined, stored, reported },
+    { name, dataDir: claim, isPod: true },
+  );
+}
+
 function proposeRebuild(world: SetWorld, pod: Pod, { named, lost }: SetCommand): Verdict {
   const rival = world.rivals.find(({ successor }) => !lost.includes(successor));
   if (rival !== undefined) throw new Refusal('rival', 'another recovery has claimed the cluster', `add --lost ${rival.successor}`);
   const own = readableDataOf(pod);
-  const usesBackup = named === '--latest' || own === undefined;
-  const source = usesBackup ? world.backups.at(-1)! : own;
+  const backup = namedBackupOf(world, named);
+  const usesBackup = backup !== undefined || own === undefined;
+  const source = backup ?? own ?? catalogOf(world).newest()!;
   const origin = usesBackup
-    ? ({ kind: 'backup', name: String(world.backups.length - 1) } as const)
+    ? ({ kind: 'backup', name: String(world.backups.lastIndexOf(source)) } as const)
     : ({ kind: 'disk', name: pod.claim } as const);
   const others = ownHistoryOf(pod, source);
   const quorum = world.quorum();

@@ -31,6 +31,15 @@ const EVENTS: Readonly<Record<string, (world: SetWorld, pod: Pod) => unknown>> =
     for (const pod of world.pods) if (pod.hasVolume) pod.data ??= data;
     world.replicas = world.pods.length;
   },
+  'all volumes are lost, and the next Job backs up the empty cluster'(world) {
+    const data = { clusterId: FIRST_ID, history: world.next(), index: 1, writes: [] };
+    for (const pod of world.pods) {
+      renewVolume(pod);
+      pod.data = data;
+    }
+    world.replicas = world.pods.length;
+    world.backups.push(data);
+  },
   'the cluster is recovered elsewhere'(world, { data }) {
     const claim = { schema: CLAIM_SCHEMA, serial: 1, time: 'then', clientUrl: 'https://elsewhere:2379' };
     world.rivals = [{ ...claim, successor: world.newClusterId(), predecessors: [data?.clusterId ?? FIRST_ID] }];
@@ -109,7 +118,9 @@ class Operator {
     try {
       const plan = planOn(world, command);
       this.#count(plan.action);
-      if (plan.action === 'none') return plan.why === 'healthy';
+      const isHealthy = plan.action === 'none' && plan.why === 'healthy';
+      if (isHealthy && world.isEmptied(world.quorum()?.data)) world.fail('an emptied cluster is called healthy');
+      if (plan.action === 'none') return isHealthy;
       if (!this.#run(execute(world, plan, command), killPercent)) this.#advice = [command];
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
@@ -153,6 +164,7 @@ function fromVolume(claim: string): SetCommand {
 function commandsIn(hint: string, typed: SetCommand): SetCommand[] {
   const commands = Array.from(hint.matchAll(/--from-data-dir ([\w-]+)/g), ([, claim]) => ({ ...fromVolume(claim!), lost: typed.lost }));
   for (const [, words] of hint.matchAll(/add --lost ([\w,-]+)/g)) commands.push({ ...typed, lost: [...typed.lost, ...words!.split(',')] });
+  for (const [named] of hint.matchAll(/backup-\d+/g)) commands.push({ ...PLAIN, named, lost: typed.lost });
   if (hint.includes('--undo')) commands.push(UNDO);
   if (hint.includes('--latest')) commands.push({ ...PLAIN, named: '--latest' });
   if (hint.includes('`etcd-warden recover`')) commands.push(PLAIN);

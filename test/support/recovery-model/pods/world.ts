@@ -89,6 +89,12 @@ export class SetWorld {
     throw new Violation(`${rule}\n${this.#trace.join('\n')}`);
   }
 
+  /** Whether the data is that of an empty start, and no operator has ever chosen to go on without data. */
+  isEmptied(data: Data | undefined): boolean {
+    const wasChosen = this.backups.some(({ clusterId, writes }) => clusterId !== FIRST_ID && writes.length === 0);
+    return data?.clusterId === FIRST_ID && data.writes.length === 0 && !wasChosen;
+  }
+
   isRunning({ isNodeUp, data }: Pod): boolean {
     return this.replicas > 0 && isNodeUp && data !== undefined;
   }
