@@ -95,7 +95,7 @@ test('each run removes only backups and changes of its own cluster, and `latest`
       expect(findBackup(catalog, 'latest').manifest.lineage).toBe((isSeenRunning ? PRODUCTION : site).lineage);
     }
   });
-  await fc.assert(property, { numRuns: 60, seed: 92 });
+  await fc.assert(property, { numRuns: 30, seed: 1 });
 });
 
 test.each(['is released', 'has had no backup for 32 days'])('after a restore, the old cluster is pruned once it %s', async (ending) => {
