@@ -11,6 +11,8 @@ export interface Disaster {
   /** The members require client certificates. */
   readonly tls?: true;
   readonly alone?: true;
+  /** A new, empty cluster responds at the endpoints. */
+  readonly startsEmpty?: true;
   make(world: World, random: Random): Promise<void>;
 }
 

@@ -25,8 +25,7 @@ export async function runScenario(disasters: readonly Disaster[], random: Random
   await using world = await createWorld({ tls: disasters.some(({ tls }) => tls === true) });
   for (const disaster of disasters) await disaster.make(world, random);
   // The schedule is faster than the operator, and backs up whatever has taken the place of the data. That run may fail.
-  const needsRestore = disasters.some(({ duties = [] }) => duties.includes('restore'));
-  if (needsRestore) await world.shell(`etcd-warden run --once --config ${world.configFile}`);
+  if (disasters.some(({ startsEmpty }) => startsEmpty === true)) await world.shell(`etcd-warden run --once --config ${world.configFile}`);
   const firstCommand = random.below(2);
   const transcript = await followAdvice(stageOf(world), {
     duties: new Set(disasters.flatMap(({ duties = [] }) => duties)),

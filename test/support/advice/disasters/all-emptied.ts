@@ -7,6 +7,7 @@ export const allEmptied: Disaster = {
   name: 'all members have lost their volumes, and started empty',
   harms: 2,
   alone: true,
+  startsEmpty: true,
   duties: ['restore'],
   async make(world) {
     const { cluster, client, harmed } = world;

@@ -7,6 +7,7 @@ export const majorityEmptied: Disaster = {
   name: 'two of three members were started as a new, empty cluster',
   harms: 2,
   alone: true,
+  startsEmpty: true,
   duties: ['move-data', 'restore'],
   async make(world, random) {
     await majorityGone.make(world, random);
