@@ -248,7 +248,7 @@ describe('the catalog cache', () => {
 
 describe('a command', () => {
   function contextIn(stateDir: string) {
-    return { config: { stateDir, clusters: {} } as Config, signal };
+    return { config: { stateDir, clusters: {}, stores: {} } as Config, signal };
   }
 
   test('leaves no cache of a small store', async () => {
