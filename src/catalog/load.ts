@@ -79,11 +79,11 @@ export async function readTrustedCatalog(
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const caching = options.cache === undefined ? { cache: catalogCache(config, MIN_CACHED_OBJECTS), reread } : {};
   const stored = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  if (settings === undefined) return stored;
   // A caller with its own listing polls many clusters, and must not pay a request for each.
   const queriesRules = options.listed === undefined;
   const expiries = await readExpiries(stored, stores, { configs: config.stores, queriesRules, nowMs: now().getTime(), signal });
   const catalog = expiries.length === 0 ? stored : { ...stored, expiries };
-  if (settings === undefined) return catalog;
   // The rules of a store also explain the copies of a watched cluster.
   return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));
 }
