@@ -89,6 +89,9 @@ export function needsOperator({ decision, commands }: PrintedStep): boolean {
 export async function decide(world: World, step: PrintedStep): Promise<Decision> {
   const isLost = world.lost.size > 1 && step.title.includes('majority of the members is permanently lost');
   if (NOT_APPLICABLE.test(step.title) && !isLost) return { kind: 'not-now' };
+  // The operator has taken the first alternative, and gone back to a backup.
+  const hasLostAllData = world.harmed.size === world.cluster.members.length;
+  if (hasLostAllData && step.title.startsWith('otherwise:')) return { kind: 'not-now' };
   for (const [pattern, duty, action] of MANUAL_ACTIONS) {
     const match = pattern.exec(step.title);
     if (match === null) continue;
