@@ -18,18 +18,21 @@ import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts
 import { LANES, runLane } from './faults.ts';
 import { compareRevisions, collectHashes, untilRecorded } from './revision-hashes.ts';
 import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
+import { soakYear } from './year/soak.ts';
 
 const USAGE =
-  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--damage|--recover [--minutes 60] [--seed N]';
+  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--damage|--recover [--minutes 60] [--seed N] | --year [--short] [--seed N] [--only INSTALLATIONS]';
 
 interface Options {
   readonly minutes: number;
   readonly seed: number;
   readonly everySeconds: number;
-  readonly lanes: readonly string[];
+  readonly only: readonly string[] | undefined;
   readonly advice: boolean;
   readonly damage: boolean;
   readonly recover: boolean;
+  readonly year: boolean;
+  readonly short: boolean;
 }
 
 function parseOptions(args: string[]): Options {
@@ -44,24 +47,28 @@ function parseOptions(args: string[]): Options {
       advice: { type: 'boolean' },
       damage: { type: 'boolean' },
       recover: { type: 'boolean' },
+      year: { type: 'boolean' },
+      short: { type: 'boolean' },
     },
   });
   const options = {
     minutes: Number(values.minutes ?? 60),
     seed: Number(values.seed ?? Date.now() % 100_000),
     everySeconds: Number(values.every ?? 30),
-    lanes: values.only?.split(',') ?? Object.keys(LANES),
+    only: values.only?.split(','),
     advice: values.advice === true,
     damage: values.damage === true,
     recover: values.recover === true,
+    year: values.year === true,
+    short: values.short === true,
   };
-  const known = options.lanes.every((lane) => Object.hasOwn(LANES, lane));
+  const known = options.year || (options.only ?? []).every((lane) => Object.hasOwn(LANES, lane));
   if (!(options.minutes > 0) || !Number.isInteger(options.seed) || 60 % options.everySeconds !== 0 || !known) throw new Error(USAGE);
   return options;
 }
 
 async function main(options: Options): Promise<boolean> {
-  const { minutes, seed, everySeconds, lanes } = options;
+  const { minutes, seed, everySeconds, only: lanes = Object.keys(LANES) } = options;
   const everyMs = everySeconds * 1_000;
   printTitle(`Soak test of ${minutes} minutes with a backup every ${everySeconds} s; reproduce with --seed ${seed}`);
   await using testbed = await createTestbed(everySeconds, minutes * 60_000 + 20 * 60_000);
@@ -124,6 +131,7 @@ function report({ daemon, findings }: Testbed, verdicts: readonly StoreVerdict[]
 }
 
 async function soak(options: Options): Promise<boolean> {
+  if (options.year) return soakYear(options);
   if (options.recover) return soakRecover(options);
   if (options.advice) return soakAdvice(options);
   if (options.damage) return soakDamage(options);

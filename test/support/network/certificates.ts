@@ -28,6 +28,10 @@ export interface IssueOptions {
   readonly notAfter?: Date;
 }
 
+interface CaOptions extends Pick<IssueOptions, 'notBefore' | 'notAfter'> {
+  readonly intermediate?: boolean;
+}
+
 const DAY_MS = 86_400_000;
 const OID = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
@@ -43,7 +47,7 @@ const OID = {
 } as const;
 
 /** @param intermediate whether the CA is signed by a discarded root, as is common with cert-manager and Vault */
-export function createCa(commonName = 'etcd-warden test CA', { intermediate = false } = {}): CertificateAuthority {
+export function createCa(commonName = 'etcd-warden test CA', { intermediate = false, ...validity }: CaOptions = {}): CertificateAuthority {
   const root = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const issuerKeyId = keyId(keys.publicKey);
@@ -59,6 +63,7 @@ export function createCa(commonName = 'etcd-warden test CA', { intermediate = fa
     commonName,
     publicKey: keys.publicKey,
     extensions,
+    ...validity,
   });
 
   function issue({ commonName: subject, names = [], notBefore, notAfter }: IssueOptions): IssuedCertificate {

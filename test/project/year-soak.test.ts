@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { DAY_MS, START_MS } from '../../tools/soak/year/clock.ts';
+import type { Signal } from '../../tools/soak/year/types.ts';
+import { boundedViolations, loudViolations, quietViolations } from '../../tools/soak/year/verdicts.ts';
+
+function hoursWith(count: number, kind: Signal['kind'], name: string) {
+  return Array.from({ length: count }, () => ({ hourMs: START_MS, signals: [{ kind, name, detail: '' }] }));
+}
+
+test('a quiet year may have an occasional warning, but no repeated one and no alert', () => {
+  expect(quietViolations(hoursWith(2, 'warning', 'late'))).toEqual([]);
+  expect(quietViolations(hoursWith(3, 'warning', 'late'))).toHaveLength(3);
+  expect(quietViolations(hoursWith(1, 'alert', 'EtcdWardenGone'))).toHaveLength(1);
+});
+
+test('a failure must be reported outside the log, and as what it is', () => {
+  const incident = { name: 'pruning fails', reportedAs: /retention/, sparesBackups: true, begin: () => {} };
+  expect(loudViolations(incident, hoursWith(1, 'notification', 'retention-failed'))).toEqual([]);
+  expect(loudViolations(incident, hoursWith(1, 'warning', 'retention-failed'))).toMatchObject([{ promise: 'loud' }]);
+  expect(loudViolations(incident, hoursWith(1, 'alert', 'EtcdWardenJobFails'))).toMatchObject([{ promise: 'loud' }, { promise: 'quiet' }]);
+});
+
+test('usage may grow with the kept backups, but not with age', () => {
+  const at = (day: number, keptBackups: number) => ({ hourMs: START_MS + day * DAY_MS, keptBackups, usage: { requests: day } });
+  expect(boundedViolations([at(200, 10), at(400, 20)])).toEqual([]);
+  expect(boundedViolations([at(200, 10), at(400, 12)])).toMatchObject([{ what: 'requests grow with age' }]);
+});

@@ -1,0 +1,19 @@
+/** Extends the timeouts of this process, so that a busy host does not look like a slow store or an unresponsive member. */
+
+export const TIMEOUT_FACTOR = 10;
+/** Shorter timers pace work, and longer ones are long enough. */
+const EXTENDED_MS = { from: 500, to: 120_000 };
+
+export function extendTimeouts(): void {
+  const extend = (ms = 0): number => (ms >= EXTENDED_MS.from && ms <= EXTENDED_MS.to ? ms * TIMEOUT_FACTOR : ms);
+  globalThis.setTimeout = new Proxy(setTimeout, {
+    apply: (target, _, [callback, ms, ...args]: [(...args: unknown[]) => void, number?, ...unknown[]]) =>
+      target(callback, extend(ms), ...args),
+  });
+  const abortAfter = AbortSignal.timeout.bind(AbortSignal);
+  AbortSignal.timeout = (ms) => abortAfter(extend(ms));
+
+  const readStopwatch = performance.now.bind(performance);
+  const sinceMs = readStopwatch();
+  performance.now = () => sinceMs + (readStopwatch() - sinceMs) / TIMEOUT_FACTOR;
+}
