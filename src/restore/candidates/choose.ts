@@ -7,7 +7,7 @@ import type { RestoreInputs, RestoreOptions } from '../prepare.ts';
 import { patternOf } from '../../restore-build/targets.ts';
 import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
-import { rankSourcesForPods } from './rank.ts';
+import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
 import { requireLatestWithData } from '../../catalog/history/emptied.ts';
 
@@ -34,7 +34,6 @@ export async function chooseData(
   context: JobContext,
 ): Promise<DataChoice> {
   if ('member' in options.source) return { kind: 'requested', ranked: undefined, options: withMember(options, options.source.member) };
-  if (asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog);
   // The restore Jobs of a StatefulSet read backups, not disks.
   const isForPods = options.purpose.kind === 'pod-plan';
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
@@ -43,6 +42,9 @@ export async function chooseData(
   const found = asksForNewest(options) ? await rankData(where, inputs, { ...search, checkDisk: check }, context) : undefined;
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
   const best = ranked?.best;
+  // A member that kept its data is still the newest source, even if the others have started empty.
+  const usesStores = best === undefined || !isSurvivor(best);
+  if (usesStores && asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog);
   if (ranked === undefined || best === undefined || best.kind === 'backup') return { kind: 'requested', ranked, options };
   if (best.kind === 'changes')
     return { kind: 'newer', ranked, options: { ...options, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
