@@ -16,7 +16,7 @@ type ChosenLineage = Pick<SnapshotRun, 'catalog' | 'assignment'>;
 /** @throws WardenError `refused` for a clone or a new generation that the caller must accept first */
 export async function chooseLineage(run: BackupRun, listed: Catalog, view: ClusterView): Promise<ChosenLineage> {
   const { request, access, context } = run;
-  const catalog = await identifyGeneration(listed, { view, access }, context.signal);
+  const catalog = await identifyGeneration(withSurvivorIdentified(listed, view), { view, access }, context.signal);
   const isOriginal = await isOriginalOfFork(catalog, { view, access }, context.signal);
   const acceptCluster = request.acceptCluster || isOriginal;
   if (!acceptCluster) await refuseClone(run, catalog, view);
@@ -24,6 +24,15 @@ export async function chooseLineage(run: BackupRun, listed: Catalog, view: Clust
   const assignment = assignLineage(catalog, view, { ...request, acceptCluster }, randomBytes);
   // A run that frees up space for this backup removes nothing of another cluster.
   return { catalog: { ...catalog, running: { lineage: assignment.lineage } }, assignment };
+}
+
+/** The backup of an unaccepted cluster must not lock out a member of the accepted one that has lost its quorum. */
+function withSurvivorIdentified(catalog: Catalog, view: ClusterView): Catalog {
+  const clusterId = hex(view.clusterId);
+  const lastAccepted = catalog.generations.findLast(({ accepted }) => accepted);
+  if (view.quorum || lastAccepted?.clusterId !== clusterId) return catalog;
+  if (currentGeneration(catalog.generations)?.clusterId === clusterId) return catalog;
+  return { ...catalog, running: { lineage: lastAccepted.lineage } };
 }
 
 /** A schedule still backs up a cluster that only the stores call a clone, because its original may have stopped since. */
