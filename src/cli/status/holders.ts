@@ -3,6 +3,7 @@ import type { WorkReport } from '../../doctor/holders.ts';
 import { describeHolder, type Holder } from '../../etcd/coordination/leased-key.ts';
 import { isBackupLockPurpose } from '../../format/released-texts.ts';
 import type { EnabledUnit } from '../../init/installed-service.ts';
+import { command } from '../../util/quote.ts';
 import type { Text } from '../output/text.ts';
 
 /** A newly elected daemon lists the stores before it takes a backup. */
@@ -45,7 +46,7 @@ export function workText(work: WorkReport, setup: DaemonSetup | undefined, backu
 
 function noDaemonText({ startAdvice, enabledUnit }: DaemonSetup, backups: BackupState): string {
   if (enabledUnit?.kind === 'timer')
-    return `none; this host uses a timer instead. \`systemctl list-timers ${enabledUnit.name}\` shows its next run`;
+    return `none; this host uses a timer instead. \`${command('systemctl', 'list-timers', enabledUnit.name)}\` shows its next run`;
   if (backups === 'off')
     return `none is active. Unless a timer or a CronJob runs \`etcd-warden maintain\`, the cluster gets no maintenance: ${startAdvice}`;
   if (backups === 'recent' && enabledUnit === undefined) return 'none; backups continue only if a timer or a CronJob takes them';
