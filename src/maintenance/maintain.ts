@@ -1,46 +1,31 @@
 /** Runs or plans one round of maintenance, for the daemon and for commands. */
-import type { Catalog } from '../catalog/types.ts';
-import type { ClusterConfig, MaintenanceConfig } from '../config/types.ts';
+import type { MaintenanceConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { accessOf, voterFallbackAccess } from '../etcd/client/access.ts';
+import { voterFallbackAccess } from '../etcd/client/access.ts';
+import { MemberClient } from '../etcd/client/member-client.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
-import { MemberClient } from '../etcd/client/member-client.ts';
-import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
-import { openMaintenanceClient, type MaintenanceClient } from '../etcd/kv/maintenance-client.ts';
-import { clusterOf } from '../store/stores.ts';
-import { openObserver } from './observe/observer.ts';
-import { plan } from './planner/plan.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
+import { plan } from './planner/plan.ts';
+import { noticesOf } from './planner/quota/notices.ts';
 import type { ClusterState, Plan, Policy, RoundRequest, Work } from './planner/types.ts';
 import { lastDoneOf } from './record/entries.ts';
-import { openRecord, type MaintenanceRecordStore } from './record/maintenance-record.ts';
-import { readRecordedRevision } from './recorded-revision.ts';
-import { marksOf, readStoredTimes } from './revision-times.ts';
-import { isWorthWaiting, runRound } from './round.ts';
-import { samplesFile } from './samples.ts';
+import { changesAfterRound, changesBeforeRound } from './record/observations.ts';
+import { type Prefetched, type RoundResources, withResources } from './resources.ts';
+import { isWorthWaiting, type RoundOptions, runRound } from './round.ts';
 import { DEFAULT_TIMINGS, type StepTimings } from './steps/step-context.ts';
-import type { RoundResult, Observation } from './types.ts';
-import { isMajorityDown } from '../etcd/cluster/presence.ts';
-import { diskReader } from './observe/disks.ts';
+import type { MaintainRequest, Observation, RoundResult } from './types.ts';
+
+export type { MaintainRequest, Prefetched };
+
+/** A trim pauses no member, and backups already tolerate the compactions of etcd and Kubernetes. */
+const NO_LOCK: RoundOptions['lock'] = { confirm: () => Promise.resolve() };
 
 /** The lock of a dead process expires after this time, or later if a long pause is predicted. */
 const LOCK_TTL_SECONDS = 30;
 /** The lease must outlast the longest pause, because a blocked leader does not renew leases. */
 const TTL_FACTOR = 4;
-
-export interface MaintainRequest {
-  readonly cluster: string;
-  /** Members can be given by name, ID or endpoint. */
-  readonly work: Work;
-  /** The active daemon may act without the lock, which etcd does not grant under NOSPACE. */
-  readonly elected: boolean;
-  /** A manually started command waits until another process has finished its work. */
-  readonly manual?: boolean;
-  /** No daemon samples the cluster, so the round records the current revision. Later rounds then know its age. */
-  readonly withoutDaemon?: boolean;
-}
 
 export interface Timing {
   readonly timings: StepTimings;
@@ -57,52 +42,77 @@ export async function maintain(
   timing: Partial<Timing> = {},
   prefetched: Pick<Prefetched, 'access'> = {},
 ): Promise<RoundResult> {
-  const { timings = DEFAULT_TIMINGS, leaseSeconds = LOCK_TTL_SECONDS } = timing;
   return withResources(request, context, prefetched, async (resources) => {
-    const { cluster, access, maintenanceClient, record, probe } = resources;
-    const { observation, roundRequest, policy, plan: initialPlan } = await probeAndPlan(request, context, resources);
+    const { cluster, access, record } = resources;
+    const planned = await probeAndPlan(request, context, resources);
+    const { state: before, notes } = planned.observation;
     // If only learners are configured, start again through the voters, because a learner cannot grant the lock.
-    const voters = prefetched.access === undefined ? voterFallbackAccess(access, observation.state.members) : undefined;
+    const voters = prefetched.access === undefined ? voterFallbackAccess(access, before.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
-    for (const note of observation.notes) context.logger.warn({ cluster: cluster.name }, note);
-    const { nowMs: timeMs, revision } = observation.state;
-    if (request.withoutDaemon === true && servesReads(observation.state))
-      await record.note({ kind: 'observed', mark: { timeMs, revision } }, context.signal);
-    if (initialPlan.action === undefined && !isWorthWaiting(initialPlan)) {
-      // Nothing to do, so do not take the lock.
-      const outcome = initialPlan.complete ? 'nothing' : 'refused';
-      return { cluster: cluster.name, outcome, actions: [], plan: initialPlan, last: lastDoneOf(record.current()), failure: undefined };
-    }
-    const result = await withLock(resources, observation.state, { request, leaseSeconds }, context, (lock) =>
-      runRound({
-        cluster: cluster.name,
-        request: roundRequest,
-        policy,
-        lock,
-        record,
-        context: {
-          probe,
-          open: (endpoint) => new MemberClient(access, endpoint),
-          maintenanceClient,
-          keyPrefix: cluster.keyPrefix.replace(/\/+$/, ''),
-          events: { logger: context.logger, progress: context.progress },
-          signal: context.signal,
-          now: context.now,
-          timings,
-        },
-      }),
-    );
-    return { ...result, last: lastDoneOf(record.current()) };
+    // Trims can be seconds apart, and the scheduled rounds report the same.
+    for (const note of notes) context.logger[request.work.kind === 'trim' ? 'debug' : 'warn']({ cluster: cluster.name }, note);
+
+    for (const change of changesBeforeRound(request, before, planned)) await record.note(change, context.signal);
+    const { result, after } = await runPlanned(request, planned, resources, context, timing);
+    const hasActed = result.actions.length > 0;
+    for (const change of hasActed ? changesAfterRound(request, after) : []) await record.note(change, context.signal);
+
+    const notices = isAutomatic(request.work) ? noticesOf(before, after, planned.policy) : [];
+    return { ...result, last: lastDoneOf(record.current()), notices };
   });
 }
 
-/** Data that the caller has already fetched, so that members and stores are not queried twice. */
-export interface Prefetched {
-  /** This view must come from a probe that included reads. */
-  readonly view?: ClusterView;
-  readonly catalog?: Promise<Catalog> | undefined;
-  /** Defaults to the configured access. */
-  readonly access?: ClusterAccess;
+interface Planned {
+  readonly observation: Observation;
+  readonly roundRequest: RoundRequest;
+  readonly policy: Policy;
+  readonly plan: Plan;
+}
+
+/** Runs what cannot wait without the lock, and then the rest with it. `after` is the state at the last probe. */
+async function runPlanned(
+  request: MaintainRequest,
+  { observation, roundRequest, policy }: Planned,
+  resources: RoundResources,
+  context: JobContext,
+  { timings = DEFAULT_TIMINGS, leaseSeconds = LOCK_TTL_SECONDS }: Partial<Timing>,
+): Promise<{ readonly result: RoundResult; readonly after: ClusterState }> {
+  const { cluster, access, maintenanceClient, record } = resources;
+  let { state } = observation;
+  const stepContext: RoundOptions['context'] = {
+    async probe(signal) {
+      const latest = await resources.probe(signal);
+      state = latest.state;
+      return latest;
+    },
+    open: (endpoint) => new MemberClient(access, endpoint),
+    maintenanceClient,
+    keyPrefix: cluster.keyPrefix.replace(/\/+$/, ''),
+    events: { logger: context.logger, progress: context.progress },
+    signal: context.signal,
+    now: context.now,
+    timings,
+  };
+
+  async function run(work: RoundRequest): Promise<RoundResult> {
+    const first = plan(state, policy, work);
+    if (first.action === undefined && !isWorthWaiting(first))
+      return { cluster: cluster.name, outcome: first.complete ? 'nothing' : 'refused', actions: [], plan: first, failure: undefined };
+    const options = { cluster: cluster.name, request: work, policy, record, context: stepContext };
+    if (work.kind === 'trim') return runRound({ ...options, lock: NO_LOCK, first: observation });
+    return withLock(resources, state, { request, leaseSeconds }, context, (lock) => runRound({ ...options, lock }));
+  }
+
+  const trim = roundRequest.kind === 'routine' ? await run({ kind: 'trim', since: roundRequest.since }) : undefined;
+  if (trim?.outcome === 'failed') return { result: trim, after: state };
+  const rest = await run(roundRequest);
+  const actions = [...(trim?.actions ?? []), ...rest.actions];
+  const outcome = rest.outcome === 'nothing' && actions.length > 0 ? 'done' : rest.outcome;
+  return { result: { ...rest, outcome, actions }, after: state };
+}
+
+function isAutomatic({ kind }: Work): boolean {
+  return kind === 'routine' || kind === 'trim';
 }
 
 /**
@@ -117,83 +127,12 @@ export async function previewMaintenance(
   return withResources(request, context, prefetched, (resources) => probeAndPlan(request, context, resources));
 }
 
-interface RoundResources {
-  readonly cluster: ClusterConfig;
-  readonly access: ClusterAccess;
-  readonly maintenanceClient: MaintenanceClient;
-  readonly record: MaintenanceRecordStore;
-  readonly probe: (signal: AbortSignal) => Promise<Observation>;
-  lock: ClusterLock | undefined;
-}
-
-async function withResources<T>(
-  { cluster: clusterName, elected, work: { kind } }: MaintainRequest,
-  context: JobContext,
-  prefetched: Prefetched,
-  work: (resources: RoundResources) => Promise<T>,
-): Promise<T> {
-  const { config, logger, signal, now } = context;
-  const cluster = clusterOf(config, clusterName);
-  const { name, keyPrefix } = cluster;
-  const access = prefetched.access ?? accessOf(cluster);
-  const maintenanceClient = openMaintenanceClient(access, { keyPrefix });
-  const record = openRecord({ name, stateDir: config.stateDir, keyPrefix, access, logger, now });
-  let resources: RoundResources | undefined;
-  try {
-    const [stored, recorded, samples] = await Promise.all([
-      readStoredTimes(cluster, context, prefetched.catalog),
-      readRecordedRevision(cluster, context),
-      samplesFile(config.stateDir, name).read(),
-      record.read(signal, { fileOnly: prefetched.view !== undefined && isMajorityDown(prefetched.view) }),
-    ]);
-    const observer = openObserver({
-      cluster,
-      access,
-      maintenanceClient,
-      first: prefetched.view,
-      past: (clusterId) => record.current(clusterId),
-      marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
-      disagreement: () => stored.disagreement,
-      readDisks: diskReader(cluster, config),
-      defragments: kind === 'defrag',
-      lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
-      now,
-      logger,
-    });
-    // Live keys are counted only once per round, because counting reads the whole database.
-    let live: Promise<ClusterState['live']> | undefined;
-    const probe = async (inner: AbortSignal): Promise<Observation> => {
-      const { state, notes } = await observer.probe(inner);
-      if (state.alarms.some(({ type }) => type === 'NOSPACE'))
-        live ??= import('./observe/live-data.ts').then(({ measureLiveData }) => measureLiveData(access, state, inner));
-      const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
-      return {
-        notes: [...notes, ...stored.notes],
-        state: { ...state, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
-      };
-    };
-    try {
-      resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };
-      return await work(resources);
-    } finally {
-      observer.close();
-    }
-  } finally {
-    record.close();
-    maintenanceClient.close();
-  }
-}
-
-async function probeAndPlan(
-  request: MaintainRequest,
-  context: JobContext,
-  { cluster, probe }: RoundResources,
-): Promise<{ readonly observation: Observation; readonly roundRequest: RoundRequest; readonly policy: Policy; readonly plan: Plan }> {
+async function probeAndPlan(request: MaintainRequest, context: JobContext, { cluster, probe }: RoundResources): Promise<Planned> {
   context.progress({ step: 'look', message: 'probing the members' });
   const since = context.now().getTime();
   const observation = await probe(context.signal);
   const roundRequest = roundRequestOf(request.work, observation.state, since);
-  const policy = policyOf(cluster.maintenance, request.work.kind !== 'routine');
+  const policy = policyOf(cluster.maintenance, !isAutomatic(request.work));
   return { observation, roundRequest, policy, plan: plan(observation.state, policy, roundRequest) };
 }
 
@@ -202,9 +141,14 @@ async function probeAndPlan(
  * @param manual an operator has confirmed the work, so only the flags of this command limit it
  */
 export function policyOf(config: MaintenanceConfig, manual: boolean): Policy {
-  const { emergencyKeep, allowSingleMember, settle } = config.setBy;
+  const { emergencyKeep, allowSingleMember, settle, keep } = config.setBy;
   const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !manual);
-  const binding = { emergencyKeep: binds(emergencyKeep), allowSingleMember: binds(allowSingleMember), settle: binds(settle) };
+  const binding = {
+    emergencyKeep: binds(emergencyKeep),
+    allowSingleMember: binds(allowSingleMember),
+    settle: binds(settle),
+    keep: binds(keep),
+  };
   return { ...config, binding };
 }
 
@@ -232,11 +176,6 @@ async function withLock<T>(
   } finally {
     await coordination?.close();
   }
-}
-
-/** The revision of a member without quorum may be far behind, which would look like a rollback. */
-function servesReads({ members }: ClusterState): boolean {
-  return members.some(({ readMs }) => readMs !== undefined);
 }
 
 function roundRequestOf(work: Work, state: ClusterState, since: number): RoundRequest {

@@ -16,7 +16,11 @@ const STORE_TIMEOUT_MS = 10_000;
  * @returns 0n if there is a change log but its last revision is unknown; undefined if there is no change log
  * @throws only when the context's signal aborts
  */
-export async function readRecordedRevision(cluster: ClusterConfig, context: JobContext): Promise<bigint | undefined> {
+export async function readRecordedRevision(
+  cluster: ClusterConfig,
+  context: JobContext,
+  timeoutMs = STORE_TIMEOUT_MS,
+): Promise<bigint | undefined> {
   const { config, logger, now, signal } = context;
   if (cluster.changes.keepMs === undefined) return undefined;
   const directory = changesDirectory(config, cluster);
@@ -27,7 +31,7 @@ export async function readRecordedRevision(cluster: ClusterConfig, context: JobC
   );
   if (state !== undefined && now().getTime() - savedMs < MAX_STATE_AGE_MS) return state.recorded;
   try {
-    const deadline = AbortSignal.any([signal, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
+    const deadline = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
     const { segments, unreachable } = await withStores(config, cluster.changes.stores, logger, (stores) =>
       readStoredChanges(stores, cluster.name, deadline),
     );

@@ -28,7 +28,12 @@ export interface StoredTimes {
  * @param prefetched a catalog that the caller is already reading
  * @throws only when the signal aborts
  */
-export async function readStoredTimes(cluster: ClusterConfig, context: JobContext, prefetched?: Promise<Catalog>): Promise<StoredTimes> {
+export async function readStoredTimes(
+  cluster: ClusterConfig,
+  context: JobContext,
+  prefetched?: Promise<Catalog>,
+  timeoutMs = STORE_TIMEOUT_MS,
+): Promise<StoredTimes> {
   const empty: StoredTimes = { marks: [], disagreement: 'unknown', backup: undefined, notes: [] };
   if (cluster.backup.stores.length === 0) return empty;
   const stop = new AbortController();
@@ -41,8 +46,8 @@ export async function readStoredTimes(cluster: ClusterConfig, context: JobContex
     return storedTimesOf(catalog);
   };
   const failOnTimeout = async (): Promise<never> => {
-    await sleep(STORE_TIMEOUT_MS, undefined, { signal });
-    throw new WardenError('timeout', `the stores did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
+    await sleep(timeoutMs, undefined, { signal });
+    throw new WardenError('timeout', `the stores did not respond within ${timeoutMs / 1000} s`);
   };
   try {
     return await Promise.race([read(), failOnTimeout()]);

@@ -23,6 +23,8 @@ export interface RoundOptions {
   readonly lock: Pick<ClusterLock, 'confirm'>;
   readonly record: Pick<MaintenanceRecordStore, 'note' | 'current'>;
   readonly context: Omit<StepContext, 'note'>;
+  /** A probe from a moment ago, which saves the first one. */
+  readonly first?: Observation;
 }
 
 /** NOSPACE recovery of seven members takes sixteen actions. */
@@ -82,11 +84,11 @@ class Round {
   }
 
   async #runSteps(): Promise<RoundResult> {
-    const { context, policy, request, record } = this.#options;
+    const { context, policy, request, record, first } = this.#options;
     for (;;) {
       context.signal.throwIfAborted();
-      const observation = await probe(this.#options);
       const previous = this.#lastPlan;
+      const observation = (previous === undefined ? first : undefined) ?? (await probe(this.#options));
       const current = plan(observation.state, policy, request);
       this.#lastPlan = current;
 
@@ -161,10 +163,10 @@ class Round {
   }
 
   async #finish(last: Plan): Promise<RoundResult> {
-    const { cluster, context, record } = this.#options;
+    const { cluster, context, record, request } = this.#options;
     const actions = this.#actions;
     const outcome = outcomeOf(last, actions);
-    const endsEarlierFailure = outcome === 'done' && record.current().failure !== undefined;
+    const endsEarlierFailure = outcome === 'done' && request.kind !== 'trim' && record.current().failure !== undefined;
     if (endsEarlierFailure) await record.note({ kind: 'recovered', atMs: context.now().getTime() }, context.signal);
     context.events.logger.info({ outcome, actions: actions.length, why: last.refusals[0]?.message }, 'the maintenance round finished');
     return { cluster, outcome, actions, plan: last, failure: undefined };
@@ -246,7 +248,9 @@ async function recordFailure(
     'the maintenance round failed',
   );
   // A lost lock or a missing role does not indicate a cluster problem, so it does not extend the daemon's backoff.
-  if (code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine'))
+  const isClusterProblem = code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine');
+  // A trim is retried within seconds, and must not delay NOSPACE recovery.
+  if (isClusterProblem && request.kind !== 'trim')
     await record.note({ kind: 'failed', atMs: context.now().getTime(), rule: code, reason: message }, context.signal);
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };
 }

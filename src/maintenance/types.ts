@@ -1,5 +1,19 @@
 /** Types shared across the maintenance code. The planner has its own types. */
-import type { Action, ClusterState, Plan, Quota, RevisionMark } from './planner/types.ts';
+import type { Action, ClusterState, Growth, Notice, Plan, Quota, RevisionMark, Work } from './planner/types.ts';
+
+export interface MaintainRequest {
+  readonly cluster: string;
+  /** Members can be given by name, ID or endpoint. */
+  readonly work: Work;
+  /** The active daemon may act without the lock, which etcd does not grant under NOSPACE. */
+  readonly elected: boolean;
+  /** A manually started command waits until another process has finished its work. */
+  readonly manual?: boolean;
+  /** No daemon samples the cluster, so the round records the current revision. Later rounds then know its age. */
+  readonly withoutDaemon?: boolean;
+  /** The growth that the daemon has measured. */
+  readonly growth?: Growth | undefined;
+}
 
 export interface Observation {
   readonly state: ClusterState;
@@ -36,6 +50,7 @@ export interface RoundResult {
   readonly plan: Plan;
   /** The last maintenance of the cluster by any etcd-warden process. */
   readonly last?: LastDone;
+  readonly notices?: readonly Notice[];
   readonly failure: { readonly code: string; readonly message: string; readonly hint: string | undefined } | undefined;
 }
 

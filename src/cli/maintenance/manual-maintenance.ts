@@ -191,7 +191,7 @@ function warningsOf(request: MaintainRequest, observation: Observation, { steps 
 }
 
 export function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
-  const { cluster, outcome, actions, plan, failure } = result;
+  const { cluster, outcome, actions, plan, failure, notices = [] } = result;
   const code = failure?.code ?? 'failed';
   return {
     exitCode:
@@ -211,8 +211,9 @@ export function roundCommandResult(result: RoundResult, observation: Observation
       })),
       plan: planJson(plan, observation.state),
       failure,
+      notices,
     },
-    text: [roundText(result), recoveryHint],
+    text: [roundText(result), notices.map(({ message }) => `note: ${message}`), recoveryHint],
   };
 }
 

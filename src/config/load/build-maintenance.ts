@@ -15,11 +15,12 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
   return {
     ...others,
     emergencyKeep: { revisions: emergencyKeepRevisions, ms: emergencyKeepMs },
-    /** Under NOSPACE, etcd-warden ignores the defaults of these options. Undefined if the user has not set the option. */
+    /** The defaults of these options give way to NOSPACE, or to etcd's own retention. Undefined if the user has not set the option. */
     setBy: {
       emergencyKeep: setBy(section, 'emergencyKeep', 'emergencyKeepRevisions'),
       allowSingleMember: setBy(section, 'allowSingleMember'),
       settle: setBy(section, 'settle'),
+      keep: setBy(section, 'keep'),
     },
     metrics: {
       /** `{host}` stands for the host of each member. If undefined, the member's client URL is used. */

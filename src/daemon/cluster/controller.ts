@@ -18,6 +18,7 @@ import { type ElectionState, isActive, type LeadershipState, type StartLeadershi
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
+import { QuotaGuard } from './quota-guard.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
 import { drillStateFile, slotStateFile } from './state-files.ts';
@@ -68,6 +69,7 @@ export class ClusterController {
   readonly #drills: DrillSchedule;
   readonly #recording: RecorderSupervisor;
   readonly #maintenance: MaintenanceSchedule;
+  readonly #quotaGuard: QuotaGuard;
   readonly #leaders: LeaderChanges;
   readonly #observer: Observer;
   readonly #doctorRuns: DoctorSchedule;
@@ -110,6 +112,12 @@ export class ClusterController {
       () => void this.#observer.probe(true),
       () => this.#schedule.backupNow().job.done,
     );
+    this.#quotaGuard = new QuotaGuard(config, {
+      ...context,
+      probe: (sample) => this.#observer.probe(sample),
+      membersDisagree: () => this.#disagreement !== undefined,
+      notices: this.#maintenance.notices,
+    });
     this.#leaders = new LeaderChanges(name, {
       ...context,
       stateFile: leaderHistoryFile(stateDir, name),
@@ -134,6 +142,8 @@ export class ClusterController {
         this.#doctorRuns.onSignals(signals);
       },
       onView: (view) => {
+        const { observation } = this.#observer;
+        if (observation !== undefined) this.#quotaGuard.onObservation(observation);
         this.#leaders.observe(view);
         this.#succession.onView(view);
       },
@@ -166,6 +176,7 @@ export class ClusterController {
       this.#verification,
       this.#drills,
       this.#maintenance,
+      this.#quotaGuard,
       this.#observer,
       this.#doctorRuns,
       this.#succession,
@@ -191,6 +202,7 @@ export class ClusterController {
     const isDecided = this.#leadership !== undefined;
     if (this.#hadBackups) this.#ports.metrics.forgetCluster(this.#config.name, BACKUP_METRICS);
     const parts: Readonly<Record<string, () => number>> = {
+      quota: () => this.#quotaGuard.tick(nowMs),
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
       repair: () => this.#repair.tick(nowMs),
@@ -236,7 +248,8 @@ export class ClusterController {
     await this.#leaders.open();
     await this.observe();
 
-    // NOSPACE recovery comes first, so that it never waits for a failing store.
+    // The quota comes first, so that it never waits for a failing store, or for the pages that a snapshot holds.
+    await this.#quotaGuard.runIfDue();
     const isRecovery = this.#maintenance.status().signals?.noSpace === true;
     if (isRecovery) await this.#maintenance.runNow();
 
@@ -280,7 +293,7 @@ export class ClusterController {
       leadership: this.#leadership,
       ...this.#schedule.status(),
       ...this.#postBackupTasks.stored,
-      disagreement: unrepaired(this.#postBackupTasks.stored.disagreement, this.#observer.observation?.view),
+      disagreement: this.#disagreement,
       maintenance: this.#maintenance.status(),
       drills: this.#drills.status(),
       recording: this.#recording.status(),
@@ -308,10 +321,15 @@ export class ClusterController {
       this.#drills,
       this.#recording,
       this.#maintenance,
+      this.#quotaGuard,
       this.#doctorRuns,
       this.#succession,
     ];
     await Promise.all([...parts, this.#leaders, this.#protection].map((part) => part.close()));
+  }
+
+  get #disagreement(): StoredBackups['disagreement'] {
+    return unrepaired(this.#postBackupTasks.stored.disagreement, this.#observer.observation?.view);
   }
 
   #campaign(): void {

@@ -182,7 +182,7 @@ export function recordRound(metrics: Metrics, cluster: string, round: RoundSumma
   }
 }
 
-function recordAction(metrics: Metrics, cluster: string, done: ActionResult, nowMs: number): void {
+export function recordAction(metrics: Metrics, cluster: string, done: ActionResult, nowMs: number): void {
   const { action, tookMs, pausedMs = tookMs, beforeBytes, afterBytes, predictedMs } = done;
   metrics.add('etcd_warden_maintenance_actions_total', { cluster, action });
   metrics.set('etcd_warden_maintenance_last_timestamp_seconds', { cluster, action }, nowMs / 1000);

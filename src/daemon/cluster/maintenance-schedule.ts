@@ -6,11 +6,13 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Rule } from '../../maintenance/planner/types.ts';
+import type { RoundResult } from '../../maintenance/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './job-metrics.ts';
+import { NoticeLog } from './notice-log.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 
@@ -60,6 +62,7 @@ const TRANSIENT_RULES: ReadonlySet<Rule> = new Set<Rule>([
 ]);
 
 export class MaintenanceSchedule {
+  readonly notices: NoticeLog;
   readonly #context: ClusterContext;
   /** Called after a round, to probe the members again. */
   readonly #onRoundEnd: () => void;
@@ -87,6 +90,7 @@ export class MaintenanceSchedule {
   #error: Failure | undefined;
 
   constructor(config: ClusterConfig, context: ClusterContext, onRoundEnd: () => void, takeBackup: () => Promise<unknown>) {
+    this.notices = new NoticeLog(context);
     this.#context = context;
     this.#onRoundEnd = onRoundEnd;
     this.#takeBackup = takeBackup;
@@ -225,7 +229,7 @@ export class MaintenanceSchedule {
     const done = submitted.done
       .then((round) => {
         if (round instanceof WardenError) this.#handleError(round);
-        else this.#handleRound(summaryOf(round), cause);
+        else this.#handleRound(round, cause);
       })
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during maintenance'))
       .finally(() => {
@@ -240,7 +244,9 @@ export class MaintenanceSchedule {
     this.#recordMetrics();
   }
 
-  #handleRound(round: RoundSummary, cause: Cause): void {
+  #handleRound(result: RoundResult, cause: Cause): void {
+    const round = summaryOf(result);
+    this.notices.report(result.notices ?? []);
     const { clock, logger, metrics } = this.#context;
     const nowMs = clock.now();
     const before = this.#last;

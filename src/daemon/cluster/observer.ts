@@ -1,4 +1,4 @@
-/** Probes an etcd cluster once a minute, for metrics, readiness, the API and maintenance. */
+/** Probes an etcd cluster at least once a minute, for metrics, readiness, the API and maintenance. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { isCutOff } from '../../etcd/error-causes.ts';

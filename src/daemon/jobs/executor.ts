@@ -40,6 +40,7 @@ const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>
   sweep: 'normal',
   prove: 'normal',
   maintain: 'normal',
+  trim: 'normal',
   others: 'normal',
   succession: 'normal',
   index: 'low',

@@ -20,7 +20,7 @@ import type { Succession } from '../../format/succession.ts';
 import type { PruneOptions } from '../../backup/cleanup/prune.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
-export type Lane = 'backup' | 'maintenance' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
+export type Lane = 'backup' | 'maintenance' | 'trim' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
 
 interface Job {
   readonly lane: Lane;
@@ -65,6 +65,13 @@ export const JOBS = {
     lane: 'maintenance',
     order: 0,
     exclusive: true,
+    run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),
+  },
+  /** Compacts ahead of the quota, beside any other job. */
+  trim: {
+    lane: 'trim',
+    order: 0,
+    exclusive: false,
     run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),
   },
   prove: {

@@ -2,6 +2,7 @@
 import type { ClusterConfig, Receiver } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
+import type { Notice as MaintenanceNotice } from '../../maintenance/planner/types.ts';
 import { byKey } from '../../notify/notifier.ts';
 import { send } from '../../notify/send.ts';
 import type { Condition, Notice } from '../../notify/types.ts';
@@ -26,6 +27,14 @@ export function withFailedParts(cluster: string, conditions: readonly Condition[
   const all = [...conditions, ...ofParts.filter(({ code }) => !known.has(code))];
   // The record is per cluster, so a problem of this host is reported under the cluster's name too.
   return [...byKey(all.map((condition) => ({ ...condition, cluster }))).values()];
+}
+
+const QUOTA_DANGERS: ReadonlySet<MaintenanceNotice['code']> = new Set(['live-data-grows', 'history-kept', 'runs-too-rarely']);
+
+/** A daemon has its doctor runs to warn of the quota. A single run has only its maintenance. */
+export function quotaConditionsOf(cluster: string, notices: readonly MaintenanceNotice[]): Condition[] {
+  const dangers = notices.filter(({ code }) => QUOTA_DANGERS.has(code));
+  return dangers.map(({ message }) => ({ cluster, code: 'quota-soon', severity: 'warning', text: message }));
 }
 
 interface Problems {

@@ -3,6 +3,7 @@ import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcom
 import type { ClusterConfig } from '../../config/types.ts';
 import { type ErrorCode, errorDetails, ERRORS } from '../../errors.ts';
 import { obstaclesOf } from '../../maintenance/obstacles.ts';
+import type { Notice } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import { isArchivedResult } from '../../verify/drill-summary.ts';
@@ -85,15 +86,27 @@ function evaluateBackup(jobs: JobResults, { unaccepted, inventory }: StoredHisto
 
 /** A NOSPACE recovery can take two rounds, of which the last one counts. */
 function evaluateMaintenance(jobs: JobResults): Verdict {
-  const round = jobs.last('maintain');
+  const round = jobs.last('maintain') ?? jobs.last('trim');
   if (round === undefined) return NOTHING;
   if (round instanceof Error) return failed('maintenance-failed', [explain(round)]);
   if (round.failure !== undefined) return failed('maintenance-failed', [explain(round.failure)]);
 
   const obstacles = describeObstacles(round);
-  if (obstacles.length > 0) return { outcome: 'refused', code: 'maintenance-failed', messages: obstacles };
-  const actions = jobs.results('maintain').flatMap((each) => each.actions);
-  return done(actions.map(({ message }) => message));
+  const actions = roundsOf(jobs).flatMap((each) => each.actions);
+  const messages = [...actions, ...maintenanceNoticesOf(jobs)].map(({ message }) => message);
+  if (obstacles.length > 0) return { outcome: 'refused', code: 'maintenance-failed', messages: [...obstacles, ...messages] };
+  return done(messages);
+}
+
+/** Returns the first notice of each kind, because that round measured the growth. Only the last round knows the final size. */
+export function maintenanceNoticesOf(jobs: JobResults): Notice[] {
+  const rounds = roundsOf(jobs);
+  const notices = rounds.flatMap((round) => (round.notices ?? []).filter(({ code }) => code !== 'near-quota' || round === rounds.at(-1)));
+  return [...Map.groupBy(notices, ({ code }) => code).values()].map(([first]) => first!);
+}
+
+function roundsOf(jobs: JobResults): RoundResult[] {
+  return [...jobs.results('trim'), ...jobs.results('maintain')];
 }
 
 function describeObstacles({ outcome, plan }: RoundResult): string[] {

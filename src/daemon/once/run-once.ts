@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import type { BackupResult } from '../../backup/backup.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
+import type { Notice } from '../../maintenance/planner/types.ts';
 import type { Condition } from '../../notify/types.ts';
 import { registerDisk } from '../../store/local/disk-timeout.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
@@ -23,8 +24,8 @@ import { conditionsOf } from '../status/notification-conditions.ts';
 import { readiness } from '../status/readiness.ts';
 import { failedStoresOf, withoutRetries } from './failed-stores.ts';
 import { JobResults } from './job-results.ts';
-import { notify, withFailedParts } from './notifications.ts';
-import { hasFailed, type Part, partsOf } from './parts.ts';
+import { notify, quotaConditionsOf, withFailedParts } from './notifications.ts';
+import { hasFailed, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 
 export interface OnceRequest {
   readonly clusters: readonly ClusterConfig[];
@@ -47,6 +48,7 @@ interface ClusterRun {
 
 interface FinishedCluster extends ClusterReport {
   readonly status: ClusterStatus;
+  readonly notices: readonly Notice[];
 }
 
 /** @throws only when the signal aborts; all failures are in the reports */
@@ -57,9 +59,9 @@ export async function runOnce({ clusters, inPod }: OnceRequest, context: JobCont
 
   // Each pod of a CronJob has a different host name.
   const sender = inPod ? 'job' : hostname();
-  for (const { cluster, parts, status } of finished) {
+  for (const { cluster, parts, status, notices } of finished) {
     const assessed = await assess(status, stuck, context);
-    const conditions = withFailedParts(cluster.name, assessed, parts.filter(hasFailed));
+    const conditions = withFailedParts(cluster.name, [...assessed, ...quotaConditionsOf(cluster.name, notices)], parts.filter(hasFailed));
     await notify({ cluster, conditions, sender, ttlMs: status.maxAgeMs }, context);
   }
   return finished;
@@ -142,7 +144,14 @@ async function runCluster(
   const observed = controller.status();
   const maxAgeMs = observed.inventory?.maxAgeMs;
   const status = { ...observed, maxAgeMs: maxAgeMs ?? observed.maxAgeMs };
-  return { cluster, status, maxAgeMs, parts: partsOf(cluster, jobs, status), backup: jobs.last('backup') };
+  return {
+    cluster,
+    status,
+    maxAgeMs,
+    parts: partsOf(cluster, jobs, status),
+    backup: jobs.last('backup'),
+    notices: maintenanceNoticesOf(jobs),
+  };
 }
 
 /** Drills and the change log need the daemon, so they are never overdue here. The jobs still get the full configuration. */
@@ -158,7 +167,7 @@ function withoutDaemonWork(cluster: ClusterConfig): ClusterConfig {
 /** A single run cannot retry later, so its jobs wait for the cluster lock. Its backup has no next slot to finish before. */
 function forSingleRun(job: JobRequest): JobRequest {
   if (job.kind === 'backup') return { ...job, request: { ...job.request, manual: true, deadline: undefined } };
-  if (job.kind === 'maintain') return { ...job, request: { ...job.request, manual: true, withoutDaemon: true } };
+  if (job.kind === 'maintain' || job.kind === 'trim') return { ...job, request: { ...job.request, manual: true, withoutDaemon: true } };
   return job;
 }
 

@@ -14,7 +14,11 @@ const UNCLEAR: ReadonlySet<Rule> = new Set<Rule>(['keeps-everything', 'not-neede
 export function compactorOf(state: ClusterState, maintenance: ClusterConfig['maintenance']): QuotaFacts['compactor'] {
   if (state.kubernetes === true) return 'kubernetes';
   if (state.kubernetes === undefined) return undefined;
-  const policy = { ...policyOf(maintenance, false), compaction: 'auto', keep: KEEP } as const;
+  if (typeof state.autoCompaction === 'object') return 'etcd';
+  // Without a daemon, nothing has observed the compacted revision, so its age decides, as it does for an explicit `keep`.
+  const configured = policyOf(maintenance, false);
+  const binding = { ...configured.binding, keep: state.past.foreign?.isRepeated !== true };
+  const policy = { ...configured, binding, compaction: 'auto', keep: KEEP } as const;
   const { reasons } = routineCompaction(viewOf(state, policy, { kind: 'routine', since: state.nowMs }));
   if (reasons.some(({ rule }) => rule === 'etcd-compacts')) return 'etcd';
   return reasons.some(({ rule }) => UNCLEAR.has(rule)) ? undefined : 'none';

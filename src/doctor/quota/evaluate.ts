@@ -2,6 +2,7 @@
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
 import { largestText } from '../../maintenance/planner/live-data.ts';
+import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
 import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
@@ -76,7 +77,7 @@ function space(members: readonly MemberState[], facts: QuotaFacts): QuotaFinding
       ? 'quota-near'
       : leftMs < LIMITS.soonMs
         ? 'quota-soon'
-        : share > LIMITS.full && liveBytes(member, facts) / member.dbSize > LIMITS.inUse
+        : share > LIMITS.full && isFullOfData(member, facts)
           ? 'full-of-data'
           : isNearQuota(sizes, policy) && freeBytes(sizes) >= policy.minGain && !maintained
             ? 'defragmentation-due'
@@ -97,9 +98,12 @@ function space(members: readonly MemberState[], facts: QuotaFacts): QuotaFinding
   ];
 }
 
-/** Returns the size in use without the history that a compaction removes, as far as that is known. */
-function liveBytes(member: MemberState, facts: QuotaFacts): number {
-  return member.dbSizeInUse - (reclaimableOf(member, facts).history ?? 0);
+/** Goes by the size in use without the history that a compaction removes, as far as that is known. */
+function isFullOfData(member: MemberState, facts: QuotaFacts): boolean {
+  const { history } = reclaimableOf(member, facts);
+  // Between two cuts, the file is meant to be full of history.
+  if (history === undefined && facts.maintained && isLimitedByQuota(facts.state)) return false;
+  return (member.dbSizeInUse - (history ?? 0)) / member.dbSize > LIMITS.inUse;
 }
 
 export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): string {

@@ -13,7 +13,7 @@ import { retryDuringElection } from './transient-retry.ts';
 import type { Endpoint } from '../transport/endpoint.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
-import { LEASE_TTL, type LeaseTtl } from '../transport/lease-ttl.ts';
+import { LEASE_TTL, leaseListCodec, type LeaseTtl } from '../transport/lease-ttl.ts';
 import type { ReportedIdentity, Identity } from '../cluster/cluster-selection.ts';
 import type { Member, StatusResponse } from '../proto/rpc_pb.ts';
 import { COMPARE_EMPTY_KEY } from '../transport/namespace-probe.ts';
@@ -132,6 +132,11 @@ export class MemberClient {
   /** A serializable page is a local read, which works without quorum. */
   page(request: PageRequest, signal?: AbortSignal): Promise<RangePage> {
     return this.#read(RANGE_PAGE, request, signal);
+  }
+
+  /** Returns the IDs of the first leases in the member's list. */
+  leases(limit: number, signal?: AbortSignal): Promise<bigint[]> {
+    return this.#read(leaseListCodec(limit), undefined, signal);
   }
 
   /** The call is forwarded to the leader, because only the leader knows a lease's remaining TTL. */

@@ -1,5 +1,5 @@
-/** Reads the TTL that a lease was granted with. A snapshot contains it, but the change log does not. */
-import { BYTES, readFields, readInt64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
+/** Lists leases, and reads the TTL that one was granted with. A snapshot contains it, but the change log does not. */
+import { BYTES, readBytes, readFields, readInt64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
 import type { Codec } from './channel.ts';
 
 export interface LeaseTtl {
@@ -22,3 +22,25 @@ export const LEASE_TTL: Codec<bigint, LeaseTtl> = {
     return { left, granted };
   },
 };
+
+/** LeaseLeasesResponse { header 1, leases 2 { ID 1 } }. etcd has no paging for it, so only the first IDs are decoded. */
+export function leaseListCodec(limit: number): Codec<undefined, bigint[]> {
+  const what = 'a LeaseLeases response';
+  return {
+    path: '/etcdserverpb.Lease/LeaseLeases',
+    encode: () => Buffer.alloc(0),
+    decode(bytes) {
+      const ids: bigint[] = [];
+      const readLease = (lease: Buffer): void =>
+        readFields({ bytes: lease, at: 0, what }, (field, tag, cursor) => {
+          if (field === 1) ids.push(readInt64(cursor));
+          else skipValue(cursor, tag);
+        });
+      readFields({ bytes, at: 0, what }, (field, tag, cursor) => {
+        if (field === 2 && ids.length < limit) readLease(readBytes(cursor));
+        else skipValue(cursor, tag);
+      });
+      return ids;
+    },
+  };
+}

@@ -1,20 +1,16 @@
 /** Finds the disks of the members that this process can see: on this host, mounted by the chart, or through the other sidecars. */
 import { join } from 'node:path';
 import type { ClusterConfig, Config } from '../../config/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { readWalIdentity } from '../../local-data/data-dir.ts';
 import { type DiskRoom, readDiskRoom } from '../../local-data/disk-room.ts';
-import { listRunningInstances } from '../../platform/instances/list.ts';
-import { matchInstances } from '../../platform/instances/match.ts';
 import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { fetchVolumes } from '../../platform/sidecar/volume.ts';
-import { withTimeout } from '../../util/timeouts.ts';
+import { findLocalMembers } from './local-members.ts';
 
 /** The chart's DaemonSet mounts the data directory of its node here. */
 const NODE_DATA_DIR = join(VOLUME_PATH, 'node');
-const SEARCH_TIMEOUT_MS = 10_000;
 const LOOPBACK_URL = /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\]):/;
 
 /** Returns the disks by hex member ID, and omits those that cannot be seen. Never rejects. */
@@ -43,15 +39,8 @@ async function findDataDirs(view: ClusterView, cluster: ClusterConfig, signal: A
     const owner = await findOwner(dataDir, view);
     if (owner !== undefined) directories.set(owner, dataDir);
   }
-  const wanted = { clusterIds: [hex(view.clusterId)], members: view.members, endpoints: cluster.endpoints };
-  const matches = await withTimeout(SEARCH_TIMEOUT_MS, signal, async (inner) =>
-    matchInstances(await listRunningInstances(inner), wanted, inner),
-  ).catch(() => []);
-  for (const member of view.members) {
-    const [match, ...others] = matches.filter(({ member: name, isForeign }) => name === labelOf(member) && !isForeign);
-    const dataDir = match?.instance.effective.readAt?.dataDir;
-    if (dataDir !== undefined && others.length === 0) directories.set(member.id, dataDir);
-  }
+  for (const [id, { readAt }] of await findLocalMembers(view, cluster.endpoints, signal))
+    if (readAt !== undefined) directories.set(id, readAt.dataDir);
   return directories;
 }
 

@@ -1,5 +1,5 @@
-/** Measures the live keys while NOSPACE is active: their total size, the largest prefixes, and the largest writer. */
-import { QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/live-data.ts';
+/** Measures the live keys of a cluster near its quota: their total size, the largest prefixes, and the largest writer. */
+import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/live-data.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
@@ -12,6 +12,13 @@ const SHOWN_PREFIXES = 4;
 /** From this share of the keys on, the others are assumed to be alike. */
 const MIN_COVERAGE = 0.25;
 
+/** Before NOSPACE, clients keep filling the database during the count. */
+const BEFORE_NOSPACE_LIMITS = { ...QUICK_SCAN_LIMITS, maxMs: 2_000, estimateMs: 1_500 };
+
+export function scanLimitsOf({ alarms }: Pick<ClusterState, 'alarms'>): LiveLimits {
+  return alarms.length > 0 ? QUICK_SCAN_LIMITS : BEFORE_NOSPACE_LIMITS;
+}
+
 interface Pass {
   readonly prefixes: Groups<{ keys: number; bytes: number }>;
   readonly writers: LiveKeyTally;
@@ -19,7 +26,7 @@ interface Pass {
   readonly keys: number;
 }
 
-/** NOSPACE recovery works without these measurements, so errors are ignored. */
+/** Maintenance works without these measurements, so errors are ignored. */
 export async function measureLiveData(
   access: ClusterAccess,
   state: Pick<ClusterState, 'members'>,

@@ -14,7 +14,11 @@ import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { isKubernetesCompacting } from '../planner/compaction.ts';
+import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
+import { pausesWholeCluster } from '../planner/gates-single-member.ts';
+import { isLimitedByQuota, needsLiveCount } from '../planner/quota/pressure.ts';
+import { readAutoCompaction } from './auto-compaction.ts';
+import { fetchLeases } from './leases.ts';
 import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
 import type { Observation } from '../types.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
@@ -33,7 +37,8 @@ export interface ObserverOptions {
   readonly past: (clusterId: string) => MaintenanceHistory;
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
-  readonly readDisks?: ReadDisks;
+  readonly growth?: (state: ClusterState) => ClusterState['growth'];
+  readonly readDisks?: ReadDisks | undefined;
   /** An operator has requested a defragmentation, whatever the thresholds say. */
   readonly defragments?: boolean;
   readonly lock: () => ClusterState['lock'];
@@ -62,6 +67,7 @@ export function openObserver(options: ObserverOptions): Observer {
   const metrics = openMetrics(access, options.cluster.maintenance.metrics);
   const closed = new AbortController();
   let { first } = options;
+  let autoCompaction: Promise<ClusterState['autoCompaction']> | undefined;
 
   async function probe(signal: AbortSignal): Promise<Observation> {
     const stop = AbortSignal.any([signal, closed.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
@@ -114,13 +120,27 @@ export function openObserver(options: ObserverOptions): Observer {
       // A compaction that one member has applied will reach all members.
       compactRevision: compactRevision ?? newest(observed.map((one) => one.compactRevision)),
       kubernetes: kubernetesKey && isKubernetesCompacting(kubernetesKey.modRevision, { marks, revision, nowMs }),
+      kubernetesRevision: kubernetesKey?.modRevision,
       marks,
       disagreement: disagreementOf(view, recorded),
       window: { configured: window !== undefined, open, nextMs },
       lock: options.lock(),
       past,
     };
-    return { state, notes };
+    return { state: await withDetails({ ...state, growth: options.growth?.(state) }, view, signal), notes };
+  }
+
+  /** Adds the facts that most rounds do not need. */
+  async function withDetails(state: ClusterState, view: ClusterView, signal: AbortSignal): Promise<ClusterState> {
+    const { maintenance, keyPrefix } = options.cluster;
+    if (!view.quorum || state.alarms.length > 0) return state;
+    const mayCompact = hasBacklog(state) || needsLiveCount(state) || isLimitedByQuota(state);
+    if (mayCompact && state.kubernetes === false) autoCompaction ??= readAutoCompaction(access, view, signal).catch(() => undefined);
+
+    const voters = state.members.filter(({ voter }) => voter);
+    const mayPauseCluster = pausesWholeCluster({ voters }) && voters.some((member) => isNearQuota(sizesOf(member), maintenance));
+    const leases = mayPauseCluster ? await fetchLeases(access, keyPrefix, state, signal) : undefined;
+    return { ...state, leases, autoCompaction: await autoCompaction };
   }
 
   return { probe, close: () => closed.abort() };

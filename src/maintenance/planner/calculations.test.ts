@@ -48,19 +48,21 @@ describe('the defragmentation rate', () => {
   });
 
   test('predicts the pause from the bytes in use', () => {
-    expect(predictedPauseMs({ dbSizeInUse: 300e6, rate: { bytesPerSecond: 200e6, learned: false } })).toBe(1512);
+    expect(predictedPauseMs({ dbSize: 300e6, dbSizeInUse: 300e6, rate: { bytesPerSecond: 200e6, learned: false } })).toBe(1512);
   });
 
   test('excludes the fixed overhead of each defragmentation', () => {
     // Measured on 3.6.16: 1 MiB in 12 to 20 ms.
     const { bytesPerSecond } = rateOf(EMPTY_PAST, 'a');
-    expect(predictedPauseMs({ dbSizeInUse: 1 * MIB, rate: { bytesPerSecond, learned: false } })).toBeGreaterThanOrEqual(15);
-    expect(predictedPauseMs({ dbSizeInUse: 0, rate: { bytesPerSecond, learned: false } })).toBeGreaterThan(0);
+    expect(predictedPauseMs({ dbSize: 1 * MIB, dbSizeInUse: 1 * MIB, rate: { bytesPerSecond, learned: false } })).toBeGreaterThanOrEqual(
+      15,
+    );
+    expect(predictedPauseMs({ dbSize: 0, dbSizeInUse: 0, rate: { bytesPerSecond, learned: false } })).toBeGreaterThan(0);
     // Twice the bytes take twice the time.
     for (const inUseBytes of [8 * MIB, 64 * MIB, 4096 * MIB]) {
       const tookMs = 12 + (inUseBytes / 190e6) * 1000;
       const rate = rateOf(past({ a: defrag(inUseBytes, tookMs) }), 'a');
-      expect(predictedPauseMs({ dbSizeInUse: inUseBytes, rate })).toBe(Math.ceil(tookMs));
+      expect(predictedPauseMs({ dbSize: inUseBytes, dbSizeInUse: inUseBytes, rate })).toBe(Math.ceil(tookMs));
     }
   });
 });

@@ -5,6 +5,7 @@ import { forbiddenFor } from './gates-versions.ts';
 import { freeSpaceHint } from './live-data.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
 import {
+  ALMOST_FULL,
   isAboutToRaiseNoSpace,
   freeBytes,
   isNearQuota,
@@ -18,6 +19,8 @@ import {
 } from './thresholds.ts';
 import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
+import { pausesWholeCluster } from './gates-single-member.ts';
+import { isLimitedByQuota } from './quota/pressure.ts';
 import { diskSpace } from './gates-disk.ts';
 
 /**
@@ -56,7 +59,21 @@ export function isSettled({ why, checks }: Candidate): boolean {
 function needOf(member: MemberState, reason: Reason, view: View): string | Check {
   if (isDone(member, view)) return checkOf('done', 'passed', `${member.name} was defragmented in this round`, { member: member.name });
   if (reason === 'requested') return 'requested manually';
-  return reason === 'recovery' ? needInRecovery(member, view) : needByThresholds(member, view);
+  if (reason === 'recovery') return needInRecovery(member, view);
+  const need = needByThresholds(member, view);
+  if (reason !== 'routine' || typeof need !== 'string') return need;
+  const objection = whyNotWorthPause(member, view);
+  return objection === undefined ? need : refused('not-needed', `${need}, but ${objection}`, { member: member.name });
+}
+
+/** etcd reuses free pages, so a member that crosses a threshold is not always in danger. */
+function whyNotWorthPause(member: MemberState, view: View): string | undefined {
+  const { policy, state } = view;
+  const sizes = sizesOf(member);
+  if (pausesWholeCluster(view) && !policy.allowSingleMember && !isNearQuota(sizes, policy))
+    return 'it is far from its quota, and defragmentation would pause the whole cluster (maintenance.allowSingleMember)';
+  const willRefill = isLimitedByQuota(state) && !isFragmented(sizes, policy);
+  return willRefill && quotaShareOf(sizes) <= ALMOST_FULL ? 'new history will reuse its free pages' : undefined;
 }
 
 function needByThresholds(member: MemberState, { policy }: View): string | Check {
@@ -119,12 +136,8 @@ function hasTrialFailed(view: View): boolean {
 function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
   const forbidden = [...forbiddenFor(member, view), diskSpace(member, view)];
   if (reason === 'recovery' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
-  return [
-    ...forbidden,
-    ...(reason === 'requested' ? [] : cooldown(member, view)),
-    ...longPause(member, view),
-    ...outsideWindow(member, view),
-  ];
+  const skipsCooldown = reason === 'requested' || isRelievedByDefrag(sizesOf(member), view.policy);
+  return [...forbidden, ...(skipsCooldown ? [] : cooldown(member, view)), ...longPause(member, view), ...outsideWindow(member, view)];
 }
 
 /** Defragmentation waits for the slowest reader, and the member is blocked until then. */

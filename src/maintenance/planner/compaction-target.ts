@@ -1,6 +1,6 @@
 /** Finds the revision to compact to. It is never the latest revision. */
 import { formatDurationShort } from '../../util/units.ts';
-import type { ClusterState, Keep } from './types.ts';
+import type { ClusterState, Keep, Policy } from './types.ts';
 
 export type CompactTarget =
   | { readonly revision: bigint; readonly rule?: undefined }
@@ -60,4 +60,16 @@ function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigin
     }
   }
   return newest !== undefined && bound !== undefined && bound < newest ? bound : newest;
+}
+
+/** Returns the revision that keeps the lesser of both limits, or 0 if there is no history beyond that. */
+export function emergencyTargetOf({ revisions, ms }: Policy['emergencyKeep'], state: KeepView): bigint {
+  const byCount = compactTo({ revisions }, state).revision ?? 0n;
+  const byAge = compactTo({ ms }, state).revision ?? 0n;
+  return byCount > byAge ? byCount : byAge;
+}
+
+export function keepText(keep: Keep): string {
+  if ('ms' in keep) return formatDurationShort(keep.ms);
+  return keep.revisions === 1 ? 'the latest revision' : `the latest ${keep.revisions} revisions`;
 }

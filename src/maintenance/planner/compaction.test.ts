@@ -69,9 +69,9 @@ describe('manual compaction', () => {
 });
 
 describe('routine compaction', () => {
-  const KEEP: Policy = { ...POLICY, keep: { revisions: 20_000 } };
+  const KEEP: Policy = { ...POLICY, keep: { revisions: 20_000 }, binding: { ...POLICY.binding, keep: true } };
   const long = (changes: Partial<ClusterState> = {}): ClusterState =>
-    clusterOf(3, { each: () => TIDY, revision: 50_000n, compactRevision: 0n, ...changes });
+    clusterOf(3, { each: () => TIDY, revision: 50_000n, compactRevision: 0n, autoCompaction: 'off', ...changes });
   const ours = (revision: bigint): Partial<ClusterState> => ({
     compactRevision: revision,
     past: { ...long().past, compaction: { atMs: NOW_MS - HOUR_MS, revision } },
@@ -114,7 +114,7 @@ describe('routine compaction', () => {
     expect(actionText(plan(long({ kubernetes: true }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
   });
 
-  test('is left to etcd if another client has compacted further within a day', () => {
+  test('with an explicit keep, is left to etcd if another client has compacted further within a day', () => {
     const other = { ...ours(4000n), compactRevision: 4001n };
     const result = plan(long(other), KEEP, ROUTINE);
     expect(result).toMatchObject({ action: undefined, complete: true });

@@ -12,6 +12,8 @@ const DEFAULT_RATE = 200e6;
  * takes 5.
  */
 const FIXED_OVERHEAD_MS = 12;
+/** The member also unmaps and deletes its old file. On a busy host, that took 2.2 s for 2 GiB of free pages. */
+const RELEASE_RATE = 1e9;
 /** A smaller copy measures the opening and syncing of a file, not the speed of copying. */
 export const MIN_MEASURABLE_BYTES = 8 * 1024 * 1024;
 
@@ -54,13 +56,20 @@ function medianOf(rates: readonly number[]): number | undefined {
   return sorted[Math.floor((sorted.length - 1) / 2)];
 }
 
-export function predictedPauseMs(member: Pick<MemberState, 'dbSizeInUse' | 'rate'>): number {
-  return Math.ceil(FIXED_OVERHEAD_MS + (member.dbSizeInUse / member.rate.bytesPerSecond) * 1000);
+export function predictedPauseMs({ dbSize, dbSizeInUse, rate }: Pick<MemberState, 'dbSize' | 'dbSizeInUse' | 'rate'>): number {
+  const copySeconds = dbSizeInUse / rate.bytesPerSecond;
+  const releaseSeconds = Math.max(0, dbSize - dbSizeInUse) / RELEASE_RATE;
+  // A measured rate already includes the release of an ordinary share of free pages.
+  const seconds = rate.learned ? Math.max(copySeconds, releaseSeconds) : copySeconds + releaseSeconds;
+  return Math.ceil(FIXED_OVERHEAD_MS + seconds * 1000);
 }
 
 function rateIn(defrag: PastDefrag | undefined): number | undefined {
   if (defrag === undefined) return undefined;
-  const { inUseBytes, tookMs, pausedMs = tookMs } = defrag;
+  const { beforeBytes, inUseBytes, tookMs, pausedMs = tookMs } = defrag;
+  // The pause of a nearly empty file says nothing about the speed of copying.
+  const wasMostlyRelease = (beforeBytes - inUseBytes) / RELEASE_RATE > (2 * inUseBytes) / DEFAULT_RATE;
+  if (wasMostlyRelease) return undefined;
   if (inUseBytes < MIN_MEASURABLE_BYTES || !(pausedMs > FIXED_OVERHEAD_MS)) return undefined;
   return (inUseBytes / (pausedMs - FIXED_OVERHEAD_MS)) * 1000;
 }

@@ -29,6 +29,8 @@ test('each member is listed with the rules that keep its alert firing', () => {
   const state = clusterOf(4, { past, each: (number) => ({ ...BARELY, voter: number < 4 }) });
   expect(rules(state)).toEqual({ m1: [], m2: ['cooldown'], m3: [], m4: ['learner'] });
   const single = clusterOf(1, { each: () => BARELY });
-  expect(rules(single)).toEqual({ m1: ['single-member'] });
+  expect(alertedMembers(single, POLICY)[0]?.refusals).toEqual([
+    { rule: 'not-needed', message: expect.stringMatching(/allowSingleMember\)$/) },
+  ]);
   expect(rules(single, { ...POLICY, minFree: 200 * MIB })).toEqual({ m1: ['not-needed'] });
 });

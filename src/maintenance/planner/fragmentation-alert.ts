@@ -2,6 +2,7 @@
 import { isRefused } from './check.ts';
 import { defragmentation } from './defragmentation.ts';
 import { learnerRefusal } from './learners.ts';
+import { isFragmented, sizesOf } from './thresholds.ts';
 import type { ClusterState, MemberState, Policy, Refusal } from './types.ts';
 import { viewOf, type View } from './view.ts';
 
@@ -27,9 +28,12 @@ export function alertedMembers(state: ClusterState, policy: Policy): readonly Al
 
 function refusalsFor(member: MemberState, view: View): AlertedMember['refusals'] {
   const reasons = member.voter ? defragmentation([member], 'routine', view).reasons : [learnerRefusal(member, view.policy)];
+  const isBelowThresholds = !isFragmented(sizesOf(member), view.policy);
   return reasons.filter(isRefused).map(({ rule, message }) => ({
     rule,
     message:
-      rule === 'not-needed' ? `${message}; set maintenance.minFree to at most 100MiB, and maintenance.freeShare to at most 50%` : message,
+      rule === 'not-needed' && isBelowThresholds
+        ? `${message}; set maintenance.minFree to at most 100MiB, and maintenance.freeShare to at most 50%`
+        : message,
   }));
 }

@@ -274,7 +274,7 @@ describe('rules for the cluster', () => {
 
   test.each([1, 2])('refuse a defragmentation with %i voters, unless it is allowed or confirmed with --yes', (count) => {
     const state = clusterOf(count);
-    for (const request of [ROUTINE, defragRequest(), defragRequest({ worthwhile: true })])
+    for (const request of [defragRequest(), defragRequest({ worthwhile: true })])
       expect(rulesOf(plan(state, POLICY, request))).toEqual(['single-member']);
     for (const [policy, request, override] of [
       [{ ...POLICY, allowSingleMember: true }, ROUTINE, /; maintenance\.allowSingleMember allows this$/],

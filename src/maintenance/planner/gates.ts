@@ -7,7 +7,8 @@ import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
 import { degradedGates } from './gates-degraded.ts';
-import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
+import { isHealthy, isWithin, type View, whyDegraded } from './view.ts';
+import { pausesWholeCluster, singleMember } from './gates-single-member.ts';
 import { diskFilled } from './gates-disk.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */
@@ -25,7 +26,7 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
     backingOff(view),
     ...taskGates(purpose, view),
     ...healthGates(purpose, view),
-    ...(purpose === 'defrag' ? [view.voters.length <= 2 ? singleMember(view) : quorumAtRisk(view)] : []),
+    ...(purpose === 'defrag' ? [pausesWholeCluster(view) ? singleMember(view) : quorumAtRisk(view)] : []),
     ...degradedGates(purpose, view),
     ...versionGates(purpose, view),
   ];
@@ -77,24 +78,6 @@ function backingOff({ state, request, noSpace }: View): Check {
     hint: ({ all, due }) =>
       due === undefined && all === undefined ? undefined : `after fixing the cause, run ${due ?? all} to skip the delay`,
     againMs: failure.atMs + waitMs,
-  });
-}
-
-/** With two voters, defragmenting either one also pauses the cluster. */
-function singleMember(view: View): Check {
-  const { voters, policy, recovering } = view;
-  const message = `the cluster has ${voters.length === 1 ? 'one voter' : `${voters.length} voters`}, so defragmentation pauses the whole cluster`;
-  const override = policy.allowSingleMember
-    ? 'maintenance.allowSingleMember allows this'
-    : isConfirmed(view)
-      ? '--yes allows this'
-      : recovering && !policy.binding.allowSingleMember
-        ? 'the cluster already rejects writes'
-        : undefined;
-  if (override !== undefined) return checkOf('single-member', 'overridden', `${message}; ${override}`);
-  const set = recovering ? ', and maintenance.allowSingleMember is set to false' : '';
-  return refused('single-member', `${message}${set}`, {
-    hint: ({ all }) => `${all === undefined ? '' : `manually: ${all}; `}for the daemon: \`maintenance.allowSingleMember: true\``,
   });
 }
 

@@ -10,6 +10,7 @@ import { isBloatedLearner, learnerRefusal } from './learners.ts';
 import { gatesFor } from './gates.ts';
 import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
 import { isRecoveryRequest, mayBeDefragmenting, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
+import { planCut } from './quota/cut.ts';
 import { diskFilled } from './gates-disk.ts';
 
 /** This is enough for a nine-member cluster, which needs 22 steps. */
@@ -71,6 +72,9 @@ function decide(view: View): Decision {
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planDisarm(view) : noActiveAlarm(view));
     case 'routine':
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planRecovery(view) : routine(view));
+    case 'trim':
+      if (noSpace.length > 0) return finished('NOSPACE is active, so its recovery compacts the history');
+      return planCut(view) ?? finished('the history fits the quota');
     case 'defrag':
       return manualDefragmentation(view, request);
   }
@@ -78,7 +82,7 @@ function decide(view: View): Decision {
 
 /** Compaction comes first: it may free space that defragmentation then reclaims. */
 function routine(view: View): Decision {
-  const compaction = routineCompaction(view);
+  const compaction = dueCompaction(view);
   // The size of a member that is down is unknown.
   const rolling = defragmentation(view.up, 'routine', view);
   if (compaction.action !== undefined) return { ...compaction, checks: mergeChecks(compaction.checks, rolling.checks) };
@@ -89,6 +93,13 @@ function routine(view: View): Decision {
     reasons: [...rolling.reasons, ...compaction.reasons.filter(isNew)],
     complete: rolling.complete === true && compaction.complete === true,
   };
+}
+
+function dueCompaction(view: View): Decision {
+  const cut = planCut(view);
+  if (cut !== undefined && cut.complete !== true) return cut;
+  const regular = routineCompaction(view);
+  return cut === undefined || regular.action !== undefined ? regular : { ...regular, reasons: mergeChecks(cut.reasons, regular.reasons) };
 }
 
 function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defrag' }): Decision {

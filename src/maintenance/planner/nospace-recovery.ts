@@ -28,7 +28,7 @@ const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
 export function planRecovery(view: View): Decision {
   const rolling = defragmentation(view.up, 'recovery', view);
   const isFull = view.members.some((member) => member.reachable && isNearQuota(sizesInRecovery(member, view), view.policy));
-  const before = isFull ? (snapshotWait(view) ?? emergencyCompaction(view)) : undefined;
+  const before = isFull ? (snapshotWait(view, gatesFor('compaction', view)) ?? emergencyCompaction(view)) : undefined;
   if (before !== undefined) return { ...before, checks: mergeChecks(before.checks, rolling.checks) };
   // With a member down, compaction is the only step that needs no confirmation.
   const refusal = refusalAmong(gatesFor('disarm', view));
@@ -40,11 +40,10 @@ export function planRecovery(view: View): Decision {
 }
 
 /** etcd cannot reuse the pages that a compaction frees until readers of older snapshots have finished. */
-function snapshotWait(view: View): Decision | undefined {
+export function snapshotWait(view: View, checks: readonly Check[]): Decision | undefined {
   const atMostMs = view.request.since + SNAPSHOT_WAIT_TIMEOUT_MS - view.state.nowMs;
   const members = view.voters.filter(isStreaming).map(({ id }) => id);
   if (members.length === 0 || atMostMs <= 0) return undefined;
-  const checks = gatesFor('compaction', view);
   return unlessRefused({ kind: 'await-snapshot', members, atMostMs }, checks);
 }
 
@@ -105,7 +104,7 @@ function tooSoon(view: View): Check {
   if (share <= 1 - AMPLE_FREE_SHARE)
     return passed('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
   const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used`;
-  if (request.kind !== 'routine' && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
+  if ('yes' in request && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
   return refused(
     'disarm-too-soon',
     `${message}; scheduled maintenance disarms it at most once every ${formatDurationShort(MIN_DISARM_INTERVAL_MS)}, unless half of the quota is free`,

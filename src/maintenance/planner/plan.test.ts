@@ -64,7 +64,7 @@ describe('routine defragmentation', () => {
     expect(actionText(of({ ...sizes, quota: { bytes: 625 * MIB, source: 'metrics' } }))).toBe('defrag 3a');
     expect(actionText(of({ ...sizes, quota: { bytes: 626 * MIB, source: 'metrics' } }))).toBeUndefined();
     expect(actionText(of({ ...sizes, quota: { bytes: undefined, source: 'status' } }))).toBeUndefined();
-    const full = of({ ...sizes, dbSizeInUse: 469 * MIB, quota: { bytes: 500 * MIB, source: 'metrics' } });
+    const full = of({ dbSize: 420 * MIB, dbSizeInUse: 389 * MIB, quota: { bytes: 500 * MIB, source: 'metrics' } });
     expect(full).toMatchObject({ action: undefined, complete: true });
     expect(full.refusals).toContainEqual(
       expect.objectContaining({ rule: 'nothing-to-gain', member: 'm3', hint: expect.stringContaining('raise the quota') }),

@@ -40,7 +40,7 @@ export type RecoveryAdvice =
     }
   | { readonly kind: 'decision'; readonly decision: OperatorDecision; readonly refusals: readonly Refusal[] };
 
-export type ManualWork = Exclude<Work, { readonly kind: 'routine' }>;
+export type ManualWork = Exclude<Work, { readonly kind: 'routine' | 'trim' }>;
 
 export const RECOVERY = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies ManualWork;
 
@@ -139,7 +139,7 @@ export function refusalOf({ rule, member, message, hint }: Check, commands: Manu
 /** Plans as a new command would: it ignores configured limits and holds no lock. */
 function planManualWork(work: ManualWork, state: ClusterState, policy: Policy): ReturnType<typeof draftPlan> {
   const nowMs = state.nowMs + 1;
-  const binding = { emergencyKeep: false, allowSingleMember: false, settle: false };
+  const binding = { emergencyKeep: false, allowSingleMember: false, settle: false, keep: false };
   const lock = { state: 'without', detail: undefined, elected: false } as const;
   return draftPlan({ ...state, nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
 }

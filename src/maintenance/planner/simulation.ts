@@ -2,6 +2,7 @@
 import { predictedPauseMs } from './defrag-rate.ts';
 import { sizesOf, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, MemberState, MaintenanceHistory, Policy } from './types.ts';
+import { pastCutOf } from './quota/cut.ts';
 import { leastBytesOf } from './live-data.ts';
 
 /** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
@@ -16,6 +17,11 @@ export function simulateStep(action: Action, before: ClusterState, policy: Polic
     case 'compact': {
       const revision = BigInt(action.revision);
       const compaction = { atMs, revision, ...(action.newest === true ? { newest: true as const } : {}) };
+      const { cut } = action;
+      if (cut !== undefined) {
+        const after = withMembers((member) => ({ ...member, dbSizeInUse: Math.min(member.dbSizeInUse, cut.targetBytes) }));
+        return { ...after, compactRevision: revision, past: { ...past, compaction, cut: pastCutOf(cut, revision, after) } };
+      }
       const isNoSpaceActive = alarms.some(({ type }) => type === 'NOSPACE');
       return {
         ...withMembers((member) => (isNoSpaceActive ? compacted(member, before, policy) : member)),

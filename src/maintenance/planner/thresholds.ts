@@ -107,7 +107,7 @@ export function crossedThresholds(
     const { name, dbSize, voter } = member;
     const free = freeBytes(member);
     // etcd does not defragment learners, and a gain below minGain is worthwhile only if it prevents NOSPACE.
-    if (!voter || (free < policy.minGain && !isAboutToRaiseNoSpace(member, policy))) continue;
+    if (!voter || (free < policy.minGain && !isRelievedByDefrag(member, policy))) continue;
     if (isNearQuota(member, policy)) {
       const message = `${name} uses ${shareText(quotaShareOf(member))} of its quota, and defragmentation would free ${formatBytes(free)}`;
       found.push({ what: 'near-quota', member: name, message });

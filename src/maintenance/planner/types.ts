@@ -105,6 +105,57 @@ export interface PastCompaction {
   readonly revision: bigint;
   /** The compaction removed all history, which only NOSPACE recovery does. */
   readonly newest?: true;
+  /** etcd-warden was not the cluster's regular compactor: it acted on request, or because of the quota. */
+  readonly oneOff?: true;
+}
+
+/** The last compaction by etcd or another client. `revision` is 0 if there has been none. */
+export interface ForeignCompaction {
+  /** When a round first saw this compacted revision. */
+  readonly atMs: number;
+  readonly revision: bigint;
+  /** Rounds have seen an earlier one too. */
+  readonly isRepeated: boolean;
+}
+
+/** One of the compactions with which a round keeps the history within the quota. */
+export interface CutStep {
+  /** Counts from 0 in each round. */
+  readonly step: number;
+  /** The latest revision at the first step. The round ends when it has compacted that far. */
+  readonly headRevision: string;
+  /** The bytes in use that the round aims at. */
+  readonly targetBytes: number;
+  /** The step removes history that its owner may still want. */
+  readonly isEarly: boolean;
+}
+
+export interface PastCut {
+  readonly atMs: number;
+  readonly revision: bigint;
+  readonly step: number;
+  readonly headRevision: bigint;
+  /** The time of the last step with `isEarly`. */
+  readonly earlyMs?: number | undefined;
+  /** The bytes that stayed in use when a cut had removed all history, and the number of live keys at that time. */
+  readonly floor?: { readonly atMs: number; readonly bytes: number; readonly keys: number } | undefined;
+}
+
+/** How fast the bytes in use grow on the fullest member. */
+export interface Growth {
+  readonly bytesPerSecond: number;
+  /** The time until etcd-warden can free space again. */
+  readonly horizonMs: number;
+  /** The growth since a round last examined the cluster. */
+  readonly addedBytes: number;
+  /** Set only for the run of a timer. */
+  readonly sinceLastRunMs?: number;
+}
+
+/** Something that an operator should know, although the round has not failed. The codes appear in JSON. */
+export interface Notice {
+  readonly code: 'history-cut' | 'compaction-takeover' | 'live-data-grows' | 'history-kept' | 'runs-too-rarely' | 'near-quota';
+  readonly message: string;
 }
 
 /** Earlier maintenance of the cluster, by any process (src/maintenance/record). */
@@ -119,6 +170,10 @@ export interface MaintenanceHistory {
   readonly ended?: { readonly atMs: number; readonly member: string; readonly file?: string | undefined } | undefined;
   /** The revisions that rounds without a daemon have seen, oldest first. */
   readonly marks?: readonly RevisionMark[] | undefined;
+  /** The bytes in use on the fullest member after the last round without a daemon. */
+  readonly lastRun?: { readonly atMs: number; readonly inUseBytes: number } | undefined;
+  readonly cut?: PastCut | undefined;
+  readonly foreign?: ForeignCompaction | undefined;
 }
 
 /** The cluster had this revision at this time. */
@@ -138,6 +193,14 @@ export interface ClusterState {
   readonly compactRevision: bigint | undefined;
   /** Kubernetes compacts this cluster: compact_rev_key exists, and is not stale. Undefined if the key could not be read. */
   readonly kubernetes: boolean | undefined;
+  /** The revision at which compact_rev_key was last written. */
+  readonly kubernetesRevision?: bigint | undefined;
+  /** The history that etcd is set to keep. Undefined if the setting cannot be seen, or does not matter now. */
+  readonly autoCompaction?: Keep | 'off' | undefined;
+  /** Undefined without an earlier observation. */
+  readonly growth?: Growth | undefined;
+  /** The clients' leases, read only if the whole cluster may have to pause. Without any, `shortestTtlMs` is undefined. */
+  readonly leases?: { readonly shortestTtlMs: number | undefined } | undefined;
   /** Oldest first. */
   readonly marks: readonly RevisionMark[];
   /** The last revision in the change log. Undefined if there is no change log. */
@@ -160,7 +223,7 @@ export interface ClusterState {
     readonly elected: boolean;
   };
   readonly past: MaintenanceHistory;
-  /** Live keys, counted only while NOSPACE is active. If `whole` is false, the count is incomplete. */
+  /** Live keys, counted only near the quota. If `whole` is false, the count is incomplete. */
   readonly live?:
     | {
         readonly keys: number;
@@ -212,6 +275,8 @@ export interface Policy extends ConfiguredPolicy {
 export type Work =
   /** The daemon's work: all members that cross a threshold. */
   | { readonly kind: 'routine' }
+  /** Only the part of that work that cannot wait: keep the history within the quota. */
+  | { readonly kind: 'trim' }
   | {
       readonly kind: 'defrag';
       /** Under NOSPACE, `all` means the full recovery. */
@@ -241,6 +306,9 @@ export type Action =
       readonly why: string;
       /** This is the latest revision, so all history is removed. */
       readonly newest?: true;
+      /** etcd-warden acts as the cluster's regular compactor. */
+      readonly routine?: true;
+      readonly cut?: CutStep;
     }
   /** Clients are reading snapshots from these members. Until they finish, a compaction frees no space. */
   | { readonly kind: 'await-snapshot'; readonly members: readonly string[]; readonly atMostMs: number }

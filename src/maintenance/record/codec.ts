@@ -1,16 +1,17 @@
 /**
  * The maintenance record as JSON, in etcd and in the state directory:
  *
- *   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"? },
+ *   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"?, "oneOff"? },
  *     "defrags": { "<member ID, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },
- *     "ended": { "atMs", "member", "file"? }?, "marks": [[<ms>, "<revision>"]]? }
+ *     "ended": { "atMs", "member", "file"? }?, "marks": [[<ms>, "<revision>"]]?,
+ *     "lastRun": { "atMs", "inUseBytes" }?, "cut": { "atMs", "revision", ... }?, "foreign": { "atMs", "revision", "isRepeated" }? }
  *
  * Only the file contains the cluster ID, because without a configuration all clusters share one
  * name and one file.
  */
 import { asError } from '../../errors.ts';
 import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/json-readers.ts';
-import type { MaintenanceHistory, PastCompaction, PastDefrag, RevisionMark } from '../planner/types.ts';
+import type { ForeignCompaction, MaintenanceHistory, PastCompaction, PastCut, PastDefrag, RevisionMark } from '../planner/types.ts';
 
 /** Records with a higher schema version are never overwritten. */
 const RECORD_SCHEMA = 1;
@@ -30,6 +31,17 @@ const anyString: Reader<string> = (value, path) => {
   if (typeof value === 'string') return value;
   throw invalid(path, 'a string', value);
 };
+
+const readRevision: Reader<bigint> = (value, path) => BigInt(decimal(value, path));
+
+const readCut = record<PastCut>({
+  atMs: nonNegative,
+  revision: readRevision,
+  step: integer,
+  headRevision: readRevision,
+  earlyMs: optional(nonNegative),
+  floor: optional(record<NonNullable<PastCut['floor']>>({ atMs: nonNegative, bytes: nonNegative, keys: nonNegative })),
+});
 
 const readDefrag = record<PastDefrag>({
   atMs: nonNegative,
@@ -53,9 +65,10 @@ const readRecord = record<MaintenanceHistory & { readonly clusterId: string | un
   compaction: optional(
     record<PastCompaction>({
       atMs: nonNegative,
-      revision: (value, path) => BigInt(decimal(value, path)),
-      // Written only if it is true.
+      revision: readRevision,
+      // These are written only if they are true.
       newest: optional(() => true),
+      oneOff: optional(() => true),
     }),
   ),
   defrags: (value, path) => {
@@ -68,13 +81,16 @@ const readRecord = record<MaintenanceHistory & { readonly clusterId: string | un
   ),
   ended: optional(record<NonNullable<MaintenanceHistory['ended']>>({ atMs: nonNegative, member: hexId, file: optional(anyString) })),
   marks: optional(list(readMark, 1000)),
+  lastRun: optional(record<NonNullable<MaintenanceHistory['lastRun']>>({ atMs: nonNegative, inUseBytes: nonNegative })),
+  cut: optional(readCut),
+  foreign: optional(record<ForeignCompaction>({ atMs: nonNegative, revision: readRevision, isRepeated: (value) => value === true })),
 });
 
 /** @param clusterId the cluster ID in hex */
 export function encodeRecord({ compaction, marks, ...past }: MaintenanceHistory, clusterId?: string): string {
-  const decimals = compaction && { ...compaction, revision: String(compaction.revision) };
-  const rows = marks?.map(({ timeMs, revision }) => [timeMs, String(revision)]);
-  return JSON.stringify({ schema: RECORD_SCHEMA, clusterId, compaction: decimals, ...past, marks: rows });
+  const rows = marks?.map(({ timeMs, revision }) => [timeMs, revision]);
+  const content = { schema: RECORD_SCHEMA, clusterId, compaction, ...past, marks: rows };
+  return JSON.stringify(content, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
 }
 
 export type DecodedRecord =
@@ -89,8 +105,8 @@ export function decodeRecord(text: string): DecodedRecord {
     const value: unknown = JSON.parse(text);
     const schema = schemaOf(value);
     if (schema !== RECORD_SCHEMA) return { reason: `its schema is ${schema}`, newer: schema > RECORD_SCHEMA };
-    const { clusterId, compaction, defrags, disarmedMs, failure, ended, marks } = readRecord(value, '');
-    return { past: { compaction, defrags, disarmedMs, failure, ended, marks }, clusterId };
+    const { clusterId, compaction, defrags, disarmedMs, failure, ...others } = readRecord(value, '');
+    return { past: { compaction, defrags, disarmedMs, failure, ...others }, clusterId };
   } catch (error) {
     return { reason: asError(error).message, newer: false };
   }

@@ -3,13 +3,14 @@
  * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
 import { ratesToStore } from '../planner/defrag-rate.ts';
-import type { MaintenanceHistory, PastCompaction, PastDefrag, RevisionMark } from '../planner/types.ts';
+import type { ForeignCompaction, MaintenanceHistory, PastCompaction, PastCut, PastDefrag, RevisionMark } from '../planner/types.ts';
 import type { LastDone } from '../types.ts';
 import { mergedMarks } from './marks.ts';
 
 export type Change =
-  | { readonly kind: 'observed'; readonly mark: RevisionMark }
-  | ({ readonly kind: 'compacted' } & PastCompaction)
+  | { readonly kind: 'observed'; readonly mark?: RevisionMark | undefined; readonly lastRun?: MaintenanceHistory['lastRun'] }
+  | { readonly kind: 'compacted-elsewhere'; readonly foreign: ForeignCompaction }
+  | ({ readonly kind: 'compacted'; readonly cut?: PastCut | undefined } & PastCompaction)
   | { readonly kind: 'defragmented'; readonly member: string; readonly defrag: PastDefrag }
   | { readonly kind: 'disarmed'; readonly atMs: number }
   | { readonly kind: 'failed'; readonly atMs: number; readonly rule: string; readonly reason: string }
@@ -25,10 +26,12 @@ const MAX_REASON_LENGTH = 500;
 export function withChange(past: MaintenanceHistory, change: Change): MaintenanceHistory {
   switch (change.kind) {
     case 'observed':
-      return merged({ ...EMPTY_HISTORY, marks: [change.mark] }, past);
+      return merged({ ...EMPTY_HISTORY, marks: change.mark && [change.mark], lastRun: change.lastRun }, past);
+    case 'compacted-elsewhere':
+      return merged({ ...EMPTY_HISTORY, foreign: change.foreign }, past);
     case 'compacted': {
-      const { kind: _, ...compaction } = change;
-      return merged({ ...EMPTY_HISTORY, compaction }, past);
+      const { kind: _, cut, ...compaction } = change;
+      return merged({ ...EMPTY_HISTORY, compaction, cut }, past);
     }
     case 'defragmented':
       return merged({ ...EMPTY_HISTORY, defrags: { [change.member]: withRates(change.defrag, past.defrags[change.member]) } }, past);
@@ -69,12 +72,15 @@ export function merged(a: MaintenanceHistory, b: MaintenanceHistory): Maintenanc
     failure: newer(a.failure, b.failure),
     ended: newer(a.ended, b.ended),
     marks: mergedMarks(a.marks, b.marks),
+    lastRun: newer(a.lastRun, b.lastRun),
+    cut: newer(a.cut, b.cut),
+    foreign: newer(a.foreign, b.foreign),
   };
 }
 
 /** Drops entries after `lastMs`: a wrong clock would otherwise extend a cooldown or hide newer entries. */
 export function withoutEntriesAfter(
-  { compaction, defrags, disarmedMs, failure, ended, marks }: MaintenanceHistory,
+  { compaction, defrags, disarmedMs, failure, ended, marks, lastRun, cut, foreign }: MaintenanceHistory,
   lastMs: number,
 ): MaintenanceHistory {
   const isPast = (atMs = Infinity): boolean => atMs <= lastMs;
@@ -85,6 +91,9 @@ export function withoutEntriesAfter(
     failure: isPast(failure?.atMs) ? failure : undefined,
     ended: isPast(ended?.atMs) ? ended : undefined,
     marks: marks?.filter(({ timeMs }) => isPast(timeMs)),
+    lastRun: isPast(lastRun?.atMs) ? lastRun : undefined,
+    cut: isPast(cut?.atMs) ? cut : undefined,
+    foreign: isPast(foreign?.atMs) ? foreign : undefined,
   };
 }
 

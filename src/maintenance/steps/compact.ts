@@ -13,6 +13,8 @@ import { formatBytes } from '../../util/units.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { isOwnCompaction } from '../planner/compactor.ts';
+import { pastCutOf } from '../planner/quota/cut.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, pause, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
@@ -26,7 +28,7 @@ const NOISE_BYTES = 1 << 20;
 
 /** @throws WardenError `surprise` when a member does not finish, or etcd's own error */
 export async function compact(
-  { revision: text, newest }: Extract<Action, { kind: 'compact' }>,
+  { revision: text, newest, routine, cut }: Extract<Action, { kind: 'compact' }>,
   state: ClusterState,
   context: StepContext,
 ): Promise<StepOutcome> {
@@ -63,7 +65,15 @@ export async function compact(
       ? `revision ${text} was already compacted`
       : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} on the fullest member`;
   events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
-  await context.note({ kind: 'compacted', atMs: context.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
+  const isOneOff = routine !== true && !isOwnCompaction(state);
+  await context.note({
+    kind: 'compacted',
+    atMs: context.now().getTime(),
+    revision,
+    ...(newest && { newest }),
+    ...(isOneOff && { oneOff: true }),
+    ...(cut && { cut: pastCutOf(cut, revision, after) }),
+  });
   return { action: 'compact', member: undefined, tookMs, revision: text, message };
 }
 

@@ -152,7 +152,12 @@ export const policies: fc.Arbitrary<Policy> = fc.record({
   compaction: fc.constantFrom('auto', 'on', 'off'),
   keep: fc.constantFrom({ revisions: 1000 }, { revisions: 45_000 }, { ms: HOUR_MS }),
   emergencyKeep: fc.constantFrom(POLICY.emergencyKeep, { revisions: 1, ms: 0 }, { revisions: 1e6, ms: HOUR_MS }),
-  binding: fc.record({ emergencyKeep: mostly(false, true), allowSingleMember: mostly(false, true), settle: fc.constant(false) }),
+  binding: fc.record({
+    emergencyKeep: mostly(false, true),
+    allowSingleMember: mostly(false, true),
+    settle: fc.constant(false),
+    keep: fc.boolean(),
+  }),
   quotaShare: fc.constantFrom(0.8, 0.5),
   freeShare: fc.constantFrom(0.45, 0.1),
   minFree: fc.constantFrom(200 * MIB, 0),
@@ -190,6 +195,7 @@ export const requests: fc.Arbitrary<RoundRequest> = fc.oneof(
       yes: fc.boolean(),
     }),
   },
+  { weight: 1, arbitrary: fc.constant<RoundRequest>({ kind: 'trim', since: NOW_MS }) },
   { weight: 1, arbitrary: fc.constant<RoundRequest>({ kind: 'disarm', since: NOW_MS, yes: true }) },
 );
 

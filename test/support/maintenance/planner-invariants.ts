@@ -81,6 +81,19 @@ function targetOf({ state, action }: Case): MemberState {
   return state.members.find((member) => member.id === id)!;
 }
 
+/** These clusters have no readable leases, so a second is the limit, unless the next write would fail. */
+function isBriefAndNearQuota(testCase: Case): boolean {
+  const { dbSize, dbSizeInUse, rate, quota } = targetOf(testCase);
+  const share = dbSize / (quota.bytes ?? Infinity);
+  return testCase.request.kind === 'routine' && (share >= 1 || (share >= testCase.policy.quotaShare && dbSizeInUse <= rate.bytesPerSecond));
+}
+
+/** Whether automatic maintenance may cut history, because a member has most of its quota in use. */
+function isUnderPressure({ state, policy, request }: Case): boolean {
+  const isFull = state.members.some(({ reachable, dbSizeInUse, quota }) => reachable && dbSizeInUse >= 0.75 * (quota.bytes ?? Infinity));
+  return isFull && policy.compaction !== 'off' && (request.kind === 'routine' || request.kind === 'trim');
+}
+
 /** `major * 1e6 + minor * 1e3 + patch`. */
 function number(version: string): number {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);
@@ -138,7 +151,7 @@ const PAUSING: Record<string, Invariant> = {
       return (
         testCase.policy.allowSingleMember ||
         isConfirmed(testCase) ||
-        (isNoSpaceRecovery(testCase) && !testCase.policy.binding.allowSingleMember)
+        ((isNoSpaceRecovery(testCase) || isBriefAndNearQuota(testCase)) && !testCase.policy.binding.allowSingleMember)
       );
     const left = voters.filter((member) => member.id !== targetOf(testCase).id && isHealthy(testCase.state, member)).length;
     return left > voters.length / 2 || isDegraded(testCase);
@@ -229,10 +242,11 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
       const { state, policy, request, action } = testCase;
       if (action.kind !== 'compact') return false;
       if (action.newest === true) return true;
+      if (action.cut !== undefined && !policy.binding.emergencyKeep) return isUnderPressure(testCase);
       const keeps =
         request.kind === 'compact'
           ? [request.keep ?? policy.keep]
-          : isNoSpaceRecovery(testCase)
+          : isNoSpaceRecovery(testCase) || action.cut !== undefined
             ? [{ revisions: policy.emergencyKeep.revisions }, { ms: policy.emergencyKeep.ms }]
             : [policy.keep];
       const revision = BigInt(action.revision);
@@ -243,7 +257,8 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
             !state.marks.some((mark) => mark.timeMs > state.nowMs - keep.ms && mark.revision < revision),
       );
     },
-    'on Kubernetes only in NOSPACE recovery or on request': (testCase) =>
+    'on Kubernetes only near the quota or on request': (testCase) =>
+      isUnderPressure(testCase) ||
       testCase.state.kubernetes === false ||
       isNoSpaceRecovery(testCase) ||
       testCase.policy.compaction === 'on' ||
@@ -252,7 +267,8 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
   'await-snapshot': {
     'a client is reading a snapshot, and the round is less than two minutes old': (testCase) => {
       const { state, request, action } = testCase;
-      if (action.kind !== 'await-snapshot' || !isNoSpaceRecovery(testCase) || action.members.length === 0) return false;
+      if (action.kind !== 'await-snapshot' || !(isNoSpaceRecovery(testCase) || isUnderPressure(testCase)) || action.members.length === 0)
+        return false;
       const isBrief = action.atMostMs > 0 && state.nowMs + action.atMostMs <= request.since + 2 * 60_000;
       return isBrief && action.members.every((id) => state.members.some((member) => member.id === id && isStreaming(member)));
     },
@@ -282,7 +298,7 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
     'at most once an hour, unless it is confirmed, or half of every quota is free': ({ state, request, action }) =>
       action.kind === 'disarm' &&
       (action.orphans ||
-        (request.kind !== 'routine' && request.yes) ||
+        ('yes' in request && request.yes) ||
         state.past.disarmedMs === undefined ||
         state.members.every((member) => !member.reachable || member.dbSize <= quotaOf(member, state) / 2) ||
         Math.abs(state.nowMs - state.past.disarmedMs) >= 3_600_000),

@@ -1,0 +1,46 @@
+/** Reads etcd's auto-compaction settings: from the members' command lines, and from a member that runs on this host. */
+import { fetchJson } from '../../etcd/client/http-json.ts';
+import { goDuration } from '../../etcd/log/values.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { givenSettings, type UsedSettings, valueOf } from '../../platform/settings.ts';
+import type { ClusterState } from '../planner/types.ts';
+import { findLocalMembers } from './local-members.ts';
+
+type AutoCompaction = ClusterState['autoCompaction'];
+
+const HOUR_MS = 3_600_000;
+
+/**
+ * Only the leader compacts, but any member can become the leader. So one member with a retention counts for all.
+ * @throws only when the signal aborts
+ */
+export async function readAutoCompaction(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AutoCompaction> {
+  const endpoints = view.members.flatMap(({ status }) => status?.endpoint ?? []);
+  const [local, remote] = await Promise.all([
+    findLocalMembers(view, access.endpoints, signal),
+    Promise.all(endpoints.map((endpoint) => fetchFlags(access, endpoint, signal))),
+  ]);
+  const found = [...local.values(), ...remote].map(autoCompactionOf);
+  return found.find((each) => typeof each === 'object') ?? found.find((each) => each === 'off');
+}
+
+/** Go's expvar page shows the command line, but neither the environment nor a configuration file. */
+async function fetchFlags(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<UsedSettings> {
+  const response = await fetchJson(access, endpoint, '/debug/vars', { timeoutMs: access.requestTimeoutMs, signal });
+  const { cmdline } = Object(response?.body) as { readonly cmdline?: unknown };
+  const args = Array.isArray(cmdline) ? cmdline.filter((arg) => typeof arg === 'string') : [];
+  return { settings: givenSettings(args, []), complete: false };
+}
+
+/** Follows parseCompactionRetention in etcd's embed/etcd.go: a plain number means hours, or revisions in that mode. */
+export function autoCompactionOf(used: UsedSettings): AutoCompaction {
+  const retention = valueOf(used, 'auto-compaction-retention') ?? '';
+  if (retention === '') return used.complete ? 'off' : undefined;
+  if (!/^\+?[\d.]/.test(retention)) return undefined;
+  const isNumber = /^\+?\d+$/.test(retention);
+  const ms = isNumber ? Number(retention) * HOUR_MS : goDuration(retention);
+  if (ms === 0) return 'off';
+  if (valueOf(used, 'auto-compaction-mode') !== 'revision') return { ms };
+  // etcd takes the nanoseconds of a duration for revisions, so it never compacts.
+  return isNumber ? { revisions: Number(retention) } : 'off';
+}

@@ -1,0 +1,144 @@
+/** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
+import { formatDurationShort } from '../../util/units.ts';
+import { refused, type Check } from './check.ts';
+import { keepText } from './compaction-target.ts';
+import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
+import type { View } from './view.ts';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
+export const MIN_REVISIONS = 1000n;
+
+/** How long the compacted revision must stand still before etcd-warden takes over. */
+const TAKEOVER_AFTER_MS = {
+  /** etcd does not compact, but a nightly job may. */
+  client: DAY_MS + HOUR_MS,
+  /** After its start, etcd compacts nothing for one whole retention, such as 72 hours. */
+  unknown: 4 * DAY_MS,
+  /** Something has compacted repeatedly, perhaps with the retention of a week. */
+  regular: 8 * DAY_MS,
+};
+
+const OVERRIDE = { hint: 'set `maintenance.compaction: on` to compact anyway' };
+const OWN_SETTING = 'maintenance.keep';
+
+export interface Compactor {
+  /** Why etcd-warden does not compact routinely. Undefined if it does. */
+  readonly refusal?: Check;
+  /** The history that the cluster's owner wants, if that is known. */
+  readonly keep?: Keep;
+  /** Where the owner changes that. */
+  readonly setting: string;
+}
+
+export function compactorOf({ policy, state }: Pick<View, 'policy' | 'state'>): Compactor {
+  const warden = { keep: policy.keep, setting: OWN_SETTING };
+  if (policy.compaction === 'off') return { refusal: refused('compaction-off', 'maintenance.compaction is off'), setting: OWN_SETTING };
+  if (policy.compaction === 'on') return warden;
+
+  const kubernetes = kubernetesText(state);
+  if (kubernetes !== undefined)
+    return { refusal: refused('kubernetes-compacts', kubernetes, OVERRIDE), setting: '--etcd-compaction-interval of the API server' };
+
+  const { autoCompaction: keep } = state;
+  if (typeof keep === 'object' && !policy.binding.keep) {
+    const setting = '--auto-compaction-retention';
+    return { refusal: refused('etcd-compacts', `etcd is set to keep ${keepText(keep)} (${setting})`, OVERRIDE), keep, setting };
+  }
+
+  const refusal = unknownRevision(state) ?? (policy.binding.keep ? keepsLessThanADay(state) : stillObserving(state));
+  return refusal === undefined ? warden : { refusal, setting: OWN_SETTING };
+}
+
+/** Returns undefined if it is certain that Kubernetes does not compact this cluster. */
+export function kubernetesText({ kubernetes }: ClusterState): string | undefined {
+  if (kubernetes === false) return undefined;
+  return kubernetes === true
+    ? 'Kubernetes compacts this cluster (the key compact_rev_key exists)'
+    : 'Kubernetes may compact this cluster: the key compact_rev_key could not be read';
+}
+
+function unknownRevision({ compactRevision }: ClusterState): Check | undefined {
+  if (compactRevision !== undefined) return undefined;
+  const message = 'cannot read the compacted revision, so it is unknown whether etcd compacts automatically';
+  return refused('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
+}
+
+/** An explicit `maintenance.keep` yields only to a compactor that keeps less than a day. */
+function keepsLessThanADay(state: ClusterState): Check | undefined {
+  const { compactRevision = 0n } = state;
+  return isCompactedByOther(state) && !isADayOld(compactRevision, state) ? compactedByOther(compactRevision) : undefined;
+}
+
+function stillObserving(state: ClusterState): Check | undefined {
+  if (isOwnCompaction(state)) return undefined;
+  const foreign = foreignCompactionOf(state);
+  const leftMs = takeoverTimeOf(foreign, state) - state.nowMs;
+  if (leftMs <= 0) return undefined;
+  if (foreign.revision > 0n) return compactedByOther(foreign.revision);
+  const message = hasBacklog(state)
+    ? `etcd's --auto-compaction-retention cannot be seen from here; etcd-warden takes over in ${formatDurationShort(leftMs)}, unless something else compacts`
+    : `the history has fewer than ${MIN_REVISIONS} revisions, so nothing is compacted`;
+  return refused('no-time-known', message, hasBacklog(state) ? { hint: 'to compact without waiting, set `maintenance.keep`' } : {});
+}
+
+function takeoverTimeOf({ atMs, revision, isRepeated }: ForeignCompaction, state: ClusterState): number {
+  const { autoCompaction, past, members, kubernetesRevision, nowMs } = state;
+  // The key shows that the API server made the last compaction, and has made none for a day.
+  const hasKubernetesStopped = kubernetesRevision !== undefined && revision <= kubernetesRevision;
+  if (hasKubernetesStopped) return nowMs;
+  if (autoCompaction === 'off') return revision === 0n ? nowMs : atMs + TAKEOVER_AFTER_MS.client;
+  if (!isRepeated) return atMs + (wasRoutine(past.compaction) ? TAKEOVER_AFTER_MS.client : TAKEOVER_AFTER_MS.unknown);
+  // A restart resets etcd's compactor, and a compaction of our own leaves it nothing to do.
+  const startsMs = members.map(({ gauges }) => gauges?.startedMs ?? 0);
+  return Math.max(atMs, past.compaction?.atMs ?? 0, ...startsMs) + TAKEOVER_AFTER_MS.regular;
+}
+
+function compactedByOther(revision: bigint): Check {
+  return refused('etcd-compacts', `etcd or another client compacts this cluster: it has compacted up to revision ${revision}`, OVERRIDE);
+}
+
+/** Returns the last compaction by someone else. It is the recorded object, unless the compacted revision has moved since. */
+export function foreignCompactionOf(state: ClusterState): ForeignCompaction {
+  const { compactRevision = 0n, nowMs: atMs } = state;
+  const { foreign, compaction } = state.past;
+  if (!isCompactedByOther(state)) return foreign ?? { atMs, revision: 0n, isRepeated: false };
+  if (foreign?.revision === compactRevision) return foreign;
+  const ownRevision = compaction !== undefined && wasRoutine(compaction) ? compaction.revision : 0n;
+  return { atMs, revision: compactRevision, isRepeated: foreign !== undefined && foreign.revision > ownRevision };
+}
+
+/** Whether etcd-warden made the last compaction, as the cluster's regular compactor. */
+export function isOwnCompaction(state: ClusterState): boolean {
+  return wasRoutine(state.past.compaction) && !isCompactedByOther(state);
+}
+
+/** Without history to remove, a compactor that works looks like one that has stopped. */
+export function hasBacklog({ revision, compactRevision = 0n }: ClusterState): boolean {
+  return revision - compactRevision >= MIN_REVISIONS;
+}
+
+function wasRoutine(compaction: ClusterState['past']['compaction']): boolean {
+  return compaction !== undefined && compaction.oneOff !== true;
+}
+
+function isCompactedByOther({ compactRevision = 0n, past }: ClusterState): boolean {
+  return compactRevision > (past.compaction?.revision ?? 0n);
+}
+
+type Timeline = Pick<ClusterState, 'marks' | 'revision' | 'nowMs'>;
+
+/**
+ * The API server rewrites `compact_rev_key` before each compaction, and never deletes it.
+ * @param modRevision that of the key; undefined if it does not exist
+ */
+export function isKubernetesCompacting(modRevision: bigint | undefined, timeline: Timeline): boolean {
+  return modRevision !== undefined && !isADayOld(modRevision, timeline);
+}
+
+/** Whether the cluster had reached this revision a day ago. Marks above the current revision are from before a rollback. */
+function isADayOld(revision: bigint, { marks, revision: newest, nowMs }: Timeline): boolean {
+  return marks.some((mark) => mark.revision >= revision && mark.revision <= newest && nowMs - mark.timeMs >= DAY_MS);
+}

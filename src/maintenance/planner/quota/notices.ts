@@ -1,0 +1,107 @@
+/** Derives what an operator should know about a round that did not fail, from the cluster before and after it. */
+import { formatBytes, formatDurationShort } from '../../../util/units.ts';
+import { keepText } from '../compaction-target.ts';
+import { compactorOf, isOwnCompaction } from '../compactor.ts';
+import { storedBytesOf } from '../live-data.ts';
+import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../thresholds.ts';
+import type { ClusterState, Notice, Policy } from '../types.ts';
+import { isWithin, viewOf, type View } from '../view.ts';
+import { inUseText, planCut } from './cut.ts';
+import { hasGrownNotably, isLimitedByQuota, isUnderPressure, pressureOf } from './pressure.ts';
+
+/** A cut is reported again only after the configured history has fitted for this long. */
+const REPORT_AGAIN_MS = 7 * 24 * 3_600_000;
+/** Live data fills a member if it takes this share of the bytes in use. */
+const MOSTLY_LIVE_SHARE = 0.9;
+const MAX_TIME_LEFT_MS = 30 * 24 * 3_600_000;
+
+export function noticesOf(before: ClusterState, after: ClusterState, policy: Policy): Notice[] {
+  const view = viewOf(after, policy, { kind: 'trim', since: before.nowMs });
+  const danger = liveDataGrows(after) ?? historyIsKept(view) ?? runsTooRarely(before);
+  const notices = [takeover(before, view), firstCut(before, view), danger ?? nearQuota(view)];
+  return notices.filter((notice) => notice !== undefined);
+}
+
+function takeover(before: ClusterState, { state, policy }: View): Notice | undefined {
+  const isRequested = policy.compaction === 'on' || policy.binding.keep;
+  if (isRequested || isOwnCompaction(before) || !isOwnCompaction(state)) return undefined;
+  const message = `nothing else compacts this cluster, so etcd-warden now keeps ${keepText(policy.keep)} of history; to change that, set maintenance.keep`;
+  return { code: 'compaction-takeover', message };
+}
+
+function firstCut(before: ClusterState, view: View): Notice | undefined {
+  const earlierMs = before.past.cut?.earlyMs;
+  if (view.state.past.cut?.earlyMs === earlierMs) return undefined;
+  const wasReported = earlierMs !== undefined && (isLimitedByQuota(before) || isWithin(earlierMs, REPORT_AGAIN_MS, before.nowMs));
+  return wasReported ? undefined : { code: 'history-cut', message: cutText(view) };
+}
+
+/** Describes the history that is left while the quota limits it, for `status`. */
+export function limitedHistoryText(state: ClusterState, policy: Policy): string | undefined {
+  const { cut } = state.past;
+  const isCutShort = isLimitedByQuota(state) && cut?.earlyMs === cut?.atMs;
+  return isCutShort ? cutText({ state, policy }) : undefined;
+}
+
+function cutText(view: Pick<View, 'state' | 'policy'>): string {
+  const { revision, compactRevision = 0n, marks, nowMs, members } = view.state;
+  const { keep, setting } = compactorOf(view);
+  const oldest = marks.find((mark) => mark.revision >= compactRevision && nowMs - mark.timeMs >= 60_000);
+  const age = oldest === undefined ? '' : ` (at least ${formatDurationShort(nowMs - oldest.timeMs)})`;
+  const wanted = keep === undefined ? '' : `, instead of ${keepText(keep)}`;
+  const isQuotaAssumed = members.some(({ reachable, quota }) => reachable && quota.source === 'default');
+  const quota = isQuotaAssumed ? 'Set maintenance.quota if the quota is above 2 GiB, raise' : 'Raise';
+  const kept = `${keepText({ revisions: Number(revision - compactRevision) })}${age}${wanted}`;
+  return `the history does not fit the quota, so it was cut to ${kept}. ${quota} --quota-backend-bytes, write less (\`etcd-warden changes --summary\`), or keep less (${setting})`;
+}
+
+function liveDataGrows(state: ClusterState): Notice | undefined {
+  const { live, growth } = state;
+  const pressure = pressureOf(state.members, state);
+  if (live === undefined || pressure === undefined) return undefined;
+  const { inUseBytes, quotaBytes } = pressure;
+  const liveBytes = Math.min(inUseBytes, storedBytesOf(live));
+  const wasCut = isLimitedByQuota(state);
+  const fillsMember = isUnderPressure(pressure, undefined) && liveBytes >= MOSTLY_LIVE_SHARE * inUseBytes;
+  // If there is much less history than was added, the rest is live data. A cut makes that comparison meaningless.
+  const explainsGrowth = !wasCut && hasGrownNotably(pressure, growth) && inUseBytes - liveBytes < (growth?.addedBytes ?? 0) / 2;
+  if (!fillsMember && !explainsGrowth) return undefined;
+
+  const parts = [`${inUseText(pressure)}, and about ${formatBytes(liveBytes)} of that is live data, which no compaction frees`];
+  const leftMs = ((quotaBytes - inUseBytes) / (growth?.bytesPerSecond ?? 0)) * 1000;
+  if (leftMs > 0 && leftMs < MAX_TIME_LEFT_MS) parts.push(`at the current rate, etcd rejects writes in ${formatDurationShort(leftMs)}`);
+  if (live.writer !== undefined) {
+    const { writer, place } = live.writer;
+    parts.push(writer === undefined ? `most data was written to ${place}` : `the top writer is ${writer} (${place})`);
+  }
+  return { code: 'live-data-grows', message: `${parts.join('; ')}. Delete keys, or raise --quota-backend-bytes` };
+}
+
+function historyIsKept(view: View): Notice | undefined {
+  const pressure = pressureOf(view.members, view.state);
+  if (pressure === undefined || view.noSpace.length > 0) return undefined;
+  const reason = planCut(view)?.reasons.find(({ rule }) => rule === 'compaction-off' || rule === 'keeps-everything');
+  if (reason === undefined) return undefined;
+  const hint = typeof reason.hint === 'string' ? `; ${reason.hint}` : '';
+  return { code: 'history-kept', message: `${inUseText(pressure)}, but ${reason.message}${hint}` };
+}
+
+function runsTooRarely(before: ClusterState): Notice | undefined {
+  const { growth, alarms } = before;
+  const pressure = pressureOf(before.members, before);
+  if (growth?.sinceLastRunMs === undefined || growth.addedBytes === 0 || pressure === undefined) return undefined;
+  const cameTooLate = alarms.some(({ type }) => type === 'NOSPACE');
+  const leavesNoHistory = pressure.limitBytes <= pressure.liveBytes;
+  if (!cameTooLate && !leavesNoHistory) return undefined;
+  const grown = `the database grew by ${formatBytes(growth.addedBytes)} in the ${formatDurationShort(growth.sinceLastRunMs)} since the last run`;
+  const message = `maintenance runs too rarely to prevent NOSPACE: ${grown}, and the quota is ${formatBytes(pressure.quotaBytes)}. Run it more often, use the daemon, or raise --quota-backend-bytes`;
+  return { code: 'runs-too-rarely', message };
+}
+
+function nearQuota({ up, policy, noSpace, state }: View): Notice | undefined {
+  const [member] = up.toSorted((a, b) => quotaShareOf(sizesOf(b)) - quotaShareOf(sizesOf(a)));
+  if (member === undefined || noSpace.length > 0 || !isNearQuota(sizesOf(member), policy)) return undefined;
+  const size = `the database of ${member.name} takes ${shareText(quotaShareOf(sizesOf(member)))} of its quota`;
+  const next = state.kubernetes === true ? '; Kubernetes compacts the history' : '';
+  return { code: 'near-quota', message: `${size}, and has ${formatBytes(freeBytes(member))} of free pages for new writes${next}` };
+}

@@ -1,0 +1,117 @@
+/** Opens what a round needs: the clients, the maintenance record, and a probe that gathers all facts for the planner. */
+import type { Catalog } from '../catalog/types.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import type { JobContext } from '../context.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
+import { openMaintenanceClient, type MaintenanceClient } from '../etcd/kv/maintenance-client.ts';
+import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
+import { clusterOf } from '../store/stores.ts';
+import { diskReader } from './observe/disks.ts';
+import { openObserver } from './observe/observer.ts';
+import { growthSinceLastRun } from './planner/quota/growth.ts';
+import { needsLiveCount } from './planner/quota/pressure.ts';
+import type { ClusterState, Growth } from './planner/types.ts';
+import { openRecord, type MaintenanceRecordStore } from './record/maintenance-record.ts';
+import { readRecordedRevision } from './recorded-revision.ts';
+import { marksOf, readStoredTimes } from './revision-times.ts';
+import { samplesFile } from './samples.ts';
+import type { MaintainRequest, Observation } from './types.ts';
+
+/** Clients keep filling the database, so a trim hardly waits for the stores. */
+const TRIM_STORE_TIMEOUT_MS = 2_000;
+
+/** Data that the caller has already fetched, so that members and stores are not queried twice. */
+export interface Prefetched {
+  /** This view must come from a probe that included reads. */
+  readonly view?: ClusterView;
+  readonly catalog?: Promise<Catalog> | undefined;
+  /** Defaults to the configured access. */
+  readonly access?: ClusterAccess;
+}
+
+export interface RoundResources {
+  readonly cluster: ClusterConfig;
+  readonly access: ClusterAccess;
+  readonly maintenanceClient: MaintenanceClient;
+  readonly record: MaintenanceRecordStore;
+  readonly probe: (signal: AbortSignal) => Promise<Observation>;
+  lock: ClusterLock | undefined;
+}
+
+export async function withResources<T>(
+  request: MaintainRequest,
+  context: JobContext,
+  prefetched: Prefetched,
+  work: (resources: RoundResources) => Promise<T>,
+): Promise<T> {
+  const { config, logger, signal, now } = context;
+  const { elected } = request;
+  const { kind } = request.work;
+  const storeTimeoutMs = kind === 'trim' ? TRIM_STORE_TIMEOUT_MS : undefined;
+  const cluster = clusterOf(config, request.cluster);
+  const { name, keyPrefix } = cluster;
+  const access = prefetched.access ?? accessOf(cluster);
+  const maintenanceClient = openMaintenanceClient(access, { keyPrefix });
+  const record = openRecord({ name, stateDir: config.stateDir, keyPrefix, access, logger, now });
+  let resources: RoundResources | undefined;
+  try {
+    const [stored, recorded, samples] = await Promise.all([
+      readStoredTimes(cluster, context, prefetched.catalog, storeTimeoutMs),
+      readRecordedRevision(cluster, context, storeTimeoutMs),
+      samplesFile(config.stateDir, name).read(),
+      record.read(signal, { fileOnly: prefetched.view !== undefined && isMajorityDown(prefetched.view) }),
+    ]);
+    const observer = openObserver({
+      cluster,
+      access,
+      maintenanceClient,
+      first: prefetched.view,
+      past: (clusterId) => record.current(clusterId),
+      marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
+      disagreement: () => stored.disagreement,
+      growth: growthReaderOf(request),
+      readDisks: kind === 'trim' ? undefined : diskReader(cluster, config),
+      defragments: kind === 'defrag',
+      lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
+      now,
+      logger,
+    });
+    // Live keys are counted only once per round, because counting reads the whole database.
+    let live: Promise<ClusterState['live']> | undefined;
+    const probe = async (inner: AbortSignal): Promise<Observation> => {
+      const { state, notes } = await observer.probe(inner);
+      if (needsLiveCount(state)) live ??= countLiveData(access, state, inner);
+      const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
+      return {
+        notes: [...notes, ...stored.notes],
+        state: { ...state, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
+      };
+    };
+    try {
+      resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };
+      return await work(resources);
+    } finally {
+      observer.close();
+    }
+  } finally {
+    record.close();
+    maintenanceClient.close();
+  }
+}
+
+async function countLiveData(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
+  const { measureLiveData, scanLimitsOf } = await import('./observe/live-data.ts');
+  return measureLiveData(access, state, signal, scanLimitsOf(state));
+}
+
+/** A timer's growth is measured at the first probe, before the round has changed the sizes. */
+function growthReaderOf({ growth, withoutDaemon }: MaintainRequest): (state: ClusterState) => Growth | undefined {
+  if (withoutDaemon !== true) return () => growth;
+  let first: ClusterState | undefined;
+  return (state) => {
+    first ??= state;
+    return growthSinceLastRun(first);
+  };
+}
