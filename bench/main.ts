@@ -14,6 +14,7 @@ import { benchIdle } from './idle.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
 import { benchQueries } from './queries.ts';
+import { benchQuota } from './quota.ts';
 import { benchRecording } from './recording.ts';
 import { benchRecover } from './recover.ts';
 import { benchRequests } from './requests.ts';
@@ -65,6 +66,8 @@ const USAGE = `npm run bench -- NAME
     [--with etcd]                      also etcd's own start, and \`bbolt surgery revert-meta-page\`
   defrag [--rounds 5] [--gib 0.6]    longest gap in writes and lease renewals while all members are defragmented, against \`etcdctl defrag --cluster\`
   compaction [--rounds 5] [--millions 1]   the slowest write while a million revisions are compacted, against \`etcdctl compact --physical\`
+  quota [--seconds 180]              refused writes while history fills the quota, against etcd's auto-compaction and a cron script
+    [--only steady,bursty,fast,fastest,2GiB]   only these writers
   sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
   changes [--rounds 5] [--seconds 180]     revisions per second of point-in-time recovery; cost of change log recording
     [--only building|recording]        only one of the two parts
@@ -128,6 +131,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   stall: () => benchStall({ rounds: Number(values.rounds), gib: gib(0.6) }),
   defrag: () => benchDefrag({ rounds: Number(values.rounds), gib: gib(0.6) }),
   compaction: () => benchCompaction({ rounds: Number(values.rounds), millions: Number(values.millions) }),
+  quota: () => benchQuota({ seconds: Number(values.seconds), only: values.only }),
   sampling: () => benchSampling({ rounds: Number(values.rounds), seconds: Number(values.seconds) }),
   restore: () => benchRestore(comparison),
   changes: async () => {

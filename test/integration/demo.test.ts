@@ -15,6 +15,7 @@ test.each(variants(ETCD_MINORS.slice(0, 1), ETCD_MINORS.slice(1)))('the demo run
   const { code, stdout, stderr } = await runWarden(['--etcd', minor], { executable: DEMO, env, timeoutMs: 280_000 });
   expect(code, `${stdout.slice(-6000)}\n${stderr}`).toBe(0);
   expect(stdout).toContain(`three members of etcd ${minor}.`);
+  expect(stdout).toMatch(/cut the oldest history: \d+ % of the quota is in use/);
   expect(stdout).toMatch(/writes are accepted again, after [\d.]+ s/);
   expect(stdout).toMatch(/^restored: all 3 members/m);
 });

@@ -11,6 +11,7 @@ import { timeOfId } from '../../src/format/ids.ts';
 import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
 import { startAzurite, type Azurite } from '../../test/support/stores/azurite.ts';
 import { startCluster, type Cluster } from '../../test/support/etcd/cluster.ts';
+import { churnUntil } from '../../test/support/etcd/churn.ts';
 import { retryDuringElections } from '../../test/support/etcd/election-retry.ts';
 import type { Writer } from '../../test/support/etcd/load.ts';
 import { startGateway, type Gateway } from '../../test/support/stores/s3-gateway.ts';
@@ -94,6 +95,7 @@ async function runDemo(options: Options, directory: string, signal: AbortSignal,
   const first = await daemon.next(LOG_MESSAGES.backupPublished);
   printLine(`the manifest is written last, so backup ${fieldText(first, 'id')} became visible only when it was complete`);
 
+  await demoPrevention(cluster, daemon, signal);
   await demoNoSpaceRecovery(cluster, writer, daemon, config, signal);
 
   printTitle('The leader is killed; backups must continue');
@@ -121,6 +123,18 @@ async function runDemo(options: Options, directory: string, signal: AbortSignal,
   printLine(`the client made ${written} writes before the disks were lost; cleaning up`);
 }
 
+/** History nears the quota, and the daemon cuts it in time. */
+async function demoPrevention(cluster: Cluster, daemon: DaemonProcess, signal: AbortSignal): Promise<void> {
+  printTitle('A busy controller rewrites a few objects, and their history nears the quota');
+  const member = cluster.members[0]!;
+  await Promise.all([daemon.next(LOG_MESSAGES.compacted), churnUntil(member, 0.8 * QUOTA_BYTES)]);
+  signal.throwIfAborted();
+  const { dbSizeInUse } = await member.status();
+  const alarms = await cluster.alarms();
+  const share = Math.round((100 * dbSizeInUse) / QUOTA_BYTES);
+  printLine(`the daemon cut the oldest history: ${share} % of the quota is in use, and ${alarms.length} alarms are active`);
+}
+
 /** A client fills the database. The daemon detects NOSPACE and recovers from it, while the other writers keep retrying. */
 async function demoNoSpaceRecovery(
   cluster: Cluster,
@@ -129,7 +143,7 @@ async function demoNoSpaceRecovery(
   config: DemoConfig,
   signal: AbortSignal,
 ): Promise<void> {
-  printTitle('A runaway controller rewrites the same ten objects until etcd rejects all writes');
+  printTitle('A runaway controller fills the rest within a second, faster than any probe, and etcd rejects all writes');
   const disarmed = daemon.next(LOG_MESSAGES.noSpaceDisarmed);
   const writes = await writeUntilRejected(cluster);
   printLine(`etcd raised the NOSPACE alarm after ${writes} writes: the database has reached its ${QUOTA_BYTES / 1024 / 1024} MiB quota`);

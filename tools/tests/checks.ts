@@ -39,6 +39,7 @@ export const CORE_FILES = [
   'doctor/backups',
   'http/daemon',
   'http/healthcheck',
+  'maintenance/quota',
   'restore/elsewhere',
   'restore/plan',
   'store/local-conformance',

@@ -1,0 +1,97 @@
+// @programs etcd-3.6
+/** With the default options, maintenance acts before the quota is reached, and otherwise leaves the history to its owner. */
+import { expect, test } from 'vitest';
+import { maintain } from '../../../src/maintenance/maintain.ts';
+import { fetchLeases } from '../../../src/maintenance/observe/leases.ts';
+import { churnUntil } from '../../support/etcd/churn.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { offsetClock, ROUTINE } from '../../support/maintenance/maintenance.ts';
+import { memberState } from '../../support/maintenance/plans.ts';
+import { until } from '../../support/processes.ts';
+import { product } from '../../support/product.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { runWarden, startDaemon } from '../../support/run-warden.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+
+const QUOTA = 48 << 20;
+const startSingle = (flags: string[] = []) => startCluster({ minor: '3.6', quotaBackendBytes: QUOTA, flags });
+const inUseShare = async (cluster: Cluster) => (await cluster.members[0]!.status()).dbSizeInUse / QUOTA;
+const runMaintain = (cluster: Cluster) => runInProcess(['maintain', '--endpoints', cluster.endpoints.join(), '--json']);
+
+test('the daemon cuts history although a member is down and the lock is taken, and reports that once', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, flags: STABLE_LEADER });
+  await (await cluster.followers()).at(-1)!.kill('SIGKILL');
+  await cluster.etcdctl(['put', '/etcd-warden/lock', 'a long backup']);
+  await churnUntil(cluster.members[0]!, 0.85 * QUOTA);
+  await using daemon = await startDaemon({ clusters: { main: { endpoints: cluster.endpoints, backup: { enabled: false } } } });
+  const compactions = async () => (await daemon.metric('etcd_warden_maintenance_actions_total', { action: 'compact' })) ?? 0;
+  await until(
+    async () => (await compactions()) > 0,
+    () => daemon.output(),
+  );
+  expect(await inUseShare(cluster)).toBeGreaterThan(0.6);
+  expect(await inUseShare(cluster)).toBeLessThan(0.8);
+
+  const first = await compactions();
+  await until(
+    async () => {
+      if ((await compactions()) > first) return true;
+      await churnUntil(cluster.members[0]!, 0.85 * QUOTA);
+      return false;
+    },
+    () => daemon.output(),
+    { everyMs: 1_000 },
+  );
+  expect(await cluster.alarms()).toEqual([]);
+  expect(daemon.output().match(/history-cut/g)).toHaveLength(1);
+});
+
+test("the first run of a timer cuts below etcd's own retention, and says what to change", async () => {
+  await using cluster = await startSingle(['--auto-compaction-retention=10h']);
+  await churnUntil(cluster.members[0]!, 0.88 * QUOTA);
+  const { code, stdout } = await runWarden(['run', '--once', '--no-backups', '--endpoints', cluster.endpoints.join(), '--json']);
+  expect([code, stdout]).toEqual([
+    0,
+    expect.stringMatching(/was cut to the latest \d+ revisions.*instead of 10h.*--auto-compaction-retention/),
+  ]);
+  expect(await inUseShare(cluster)).toBeLessThan(0.8);
+});
+
+test('live data near the quota costs no history, and its writer is named', async () => {
+  await using cluster = await startSingle();
+  await churnUntil(cluster.members[0]!, 0.85 * QUOTA, (write) => `/hoard/${write}`);
+  const notices = [{ code: 'live-data-grows', message: expect.stringContaining('/hoard/') }];
+  expect((await runMaintain(cluster)).json()).toMatchObject({ outcome: 'nothing', actions: [], notices });
+});
+
+test("a single member with free pages near its quota is defragmented, and only its clients' leases count", async () => {
+  await using cluster = await startSingle();
+  const member = cluster.members[0]!;
+  await churnUntil(member, 0.85 * QUOTA);
+  await runInProcess(['compact', '--keep', '1', '--yes', '--endpoints', member.endpoint]);
+  const grant = async (seconds: number) => (await cluster.etcdctl(['lease', 'grant', String(seconds)])).split(' ')[1]!;
+  await Promise.all([grant(900), grant(600)]);
+  await cluster.etcdctl(['put', '/etcd-warden/leader/other', 'a daemon', '--lease', await grant(300)]);
+  const members = [memberState('m1', { endpoint: member.endpoint })];
+  expect(await fetchLeases(cluster.access(), '/etcd-warden', { members }, AbortSignal.timeout(30_000))).toEqual({ shortestTtlMs: 600_000 });
+  expect((await runMaintain(cluster)).json()).toMatchObject({ outcome: 'done', actions: [{ action: 'defrag' }] });
+});
+
+test.each([
+  ['is left to an etcd that keeps 72 hours', ['--auto-compaction-retention=72h'], { actions: [], notices: [] }],
+  [
+    'is taken over, with a notice, if etcd keeps everything',
+    [],
+    { actions: [{ action: 'compact' }], notices: [{ code: 'compaction-takeover' }] },
+  ],
+])('far from the quota, compaction %s', async (_, flags, expected) => {
+  await using cluster = await startSingle(flags);
+  const writer = cluster.writer({ perSecond: 5_000 });
+  await until(async () => (await cluster.revision()) > 1_100n, 'too few revisions');
+  await writer.stop();
+  const subject = product({ directory: temporaryDirectory('quota'), cluster });
+  const runAt = (hours: number) =>
+    maintain({ cluster: 'main', work: ROUTINE, elected: false, withoutDaemon: true }, subject.context(offsetClock(hours * 3_600_000)));
+  await runAt(0);
+  expect(await runAt(120)).toMatchObject(expected);
+});
