@@ -15,7 +15,6 @@ const HARMLESS = [
   /process\.title = /,
   /Usage: etcd-warden |complete -c etcd-warden /,
   /etcd-warden \$\{(?:version|observed|duration)/,
-  /etcd-warden compacted up to/,
   /a newer etcd-warden wrote/,
   /etcd-warden is not permitted to read/,
   /not a valid etcd-warden archive: /,

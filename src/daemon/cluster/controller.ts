@@ -18,7 +18,7 @@ import { type ElectionState, isActive, type LeadershipState, type StartLeadershi
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
-import { QuotaGuard } from './quota-guard.ts';
+import { QuotaGuard } from './quota/guard.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
 import { drillStateFile, slotStateFile } from './state-files.ts';

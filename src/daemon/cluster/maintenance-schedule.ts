@@ -12,7 +12,7 @@ import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './job-metrics.ts';
-import { NoticeLog } from './notice-log.ts';
+import { NoticeLog } from './quota/notice-log.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 

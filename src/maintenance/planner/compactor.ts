@@ -79,7 +79,7 @@ function stillObserving(state: ClusterState): Check | undefined {
   if (leftMs <= 0) return undefined;
   if (foreign.revision > 0n) return compactedByOther(foreign.revision);
   const message = hasBacklog(state)
-    ? `etcd's --auto-compaction-retention cannot be seen from here; etcd-warden takes over in ${formatDurationShort(leftMs)}, unless something else compacts`
+    ? `etcd's --auto-compaction-retention cannot be seen from here; regular compaction begins in ${formatDurationShort(leftMs)}, unless something else compacts`
     : `the history has fewer than ${MIN_REVISIONS} revisions, so nothing is compacted`;
   return refused('no-time-known', message, hasBacklog(state) ? { hint: 'to compact without waiting, set `maintenance.keep`' } : {});
 }

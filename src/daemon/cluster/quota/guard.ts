@@ -2,18 +2,18 @@
  * Keeps history from filling the quota between the scheduled rounds. The less room a member has left, the more often it
  * is probed. Its `trim` jobs wait neither for other jobs nor for the cluster lock, because they pause no member.
  */
-import type { ClusterConfig } from '../../config/types.ts';
-import { asError, WardenError } from '../../errors.ts';
-import { obstaclesOf } from '../../maintenance/obstacles.ts';
-import { GrowthTracker } from '../../maintenance/planner/quota/growth.ts';
-import { fullestOf } from '../../maintenance/planner/quota/pressure.ts';
-import type { RoundResult } from '../../maintenance/types.ts';
-import { MAX_SLEEP_MS, retryDelayMs } from '../clock.ts';
-import type { ClusterContext } from './context.ts';
-import { recordAction } from './job-metrics.ts';
-import { isActive } from './leader-election.ts';
+import type { ClusterConfig } from '../../../config/types.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import { obstaclesOf } from '../../../maintenance/obstacles.ts';
+import { GrowthTracker } from '../../../maintenance/planner/quota/growth.ts';
+import { fullestOf } from '../../../maintenance/planner/quota/pressure.ts';
+import type { RoundResult } from '../../../maintenance/types.ts';
+import { MAX_SLEEP_MS, retryDelayMs } from '../../clock.ts';
+import type { ClusterContext } from '../context.ts';
+import { recordAction } from '../job-metrics.ts';
+import { isActive } from '../leader-election.ts';
 import type { NoticeLog } from './notice-log.ts';
-import type { Observation } from './observer.ts';
+import type { Observation } from '../observer.ts';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 60_000;

@@ -1,6 +1,6 @@
 /** Logs the notices of maintenance rounds. Rounds can be seconds apart, so each kind of notice is logged once a day. */
-import type { Notice } from '../../maintenance/planner/types.ts';
-import type { ClusterContext } from './context.ts';
+import type { Notice } from '../../../maintenance/planner/types.ts';
+import type { ClusterContext } from '../context.ts';
 
 const REPEAT_MS = 24 * 3_600_000;
 const INFORMATIVE_CODES: ReadonlySet<Notice['code']> = new Set(['near-quota', 'compaction-takeover']);
