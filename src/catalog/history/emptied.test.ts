@@ -4,6 +4,7 @@ import { LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
+import { requireLatestWithData } from './emptied.ts';
 
 const { signal } = new AbortController();
 
@@ -35,4 +36,12 @@ test.each([
 ])('a cluster that was %s is `latest`, although it is not accepted', async (_, fields) => {
   const { later, find } = storeWith(fields);
   expect(await find('latest')).toBe(later.id);
+});
+
+test('the disk of an emptied cluster is not taken for a survivor, even if it has the highest revision', async () => {
+  const { store, later } = storeWith({ keyCount: 40, revision: '20000' });
+  const catalog = await readCatalog([store], 'prod', { signal });
+  const planFrom = (revision: string) => () => requireLatestWithData(catalog, { clusterId: later.clusterId, revision });
+  expect(planFrom('20005')).toThrow('lost its data');
+  expect(planFrom('9005')).not.toThrow();
 });

@@ -62,14 +62,30 @@ function describeKeys({ id, manifest: { time, keyCount, empty } }: Backup): stri
 
 /**
  * `latest` does not fall back to the earlier backup, because the cluster may have been emptied on purpose.
+ * @param survivor the member whose data would be restored instead of a backup
  * @throws WardenError `refused` if the newest backup is of an emptied cluster
  */
-export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluster'>): void {
+export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluster'>, survivor?: Survivor): void {
   const newest = catalog.backups.findLast((backup) => !isImported(backup) && isRestorable(backup));
   const loss = dataLossOf(catalog, newest);
   if (loss === undefined) return;
+  // A member that kept its data is still the newest source, even if the others have started empty.
+  if (survivor !== undefined && !mayBeEmptied(survivor, loss)) return;
   const accept = command('etcd-warden', 'accept-cluster', '--cluster', catalog.cluster);
   throw new WardenError('refused', `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`, {
     hint: `to get the data back, rerun the command with ${loss.lastWithData.id} instead of --latest or latest. If you emptied the cluster on purpose, run \`${accept}\``,
   });
+}
+
+interface Survivor {
+  readonly clusterId: string | undefined;
+  readonly revision: string | undefined;
+}
+
+/** An emptied cluster can keep its ID. Its members then look like survivors once it has passed the old revision. */
+function mayBeEmptied({ clusterId, revision = '0' }: Survivor, { emptied, lastWithData }: DataLoss): boolean {
+  if (clusterId !== emptied.manifest.clusterId) return false;
+  if (clusterId !== lastWithData.manifest.clusterId) return true;
+  const emptiedRevision = BigInt(emptied.manifest.revision);
+  return emptiedRevision >= BigInt(lastWithData.manifest.revision) && BigInt(revision) >= emptiedRevision;
 }

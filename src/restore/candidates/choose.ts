@@ -42,9 +42,8 @@ export async function chooseData(
   const found = asksForNewest(options) ? await rankData(where, inputs, { ...search, checkDisk: check }, context) : undefined;
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
   const best = ranked?.best;
-  // A member that kept its data is still the newest source, even if the others have started empty.
-  const usesStores = best === undefined || !isSurvivor(best);
-  if (usesStores && asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog);
+  const survivor = best !== undefined && isSurvivor(best) ? best : undefined;
+  if (asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog, survivor);
   if (ranked === undefined || best === undefined || best.kind === 'backup') return { kind: 'requested', ranked, options };
   if (best.kind === 'changes')
     return { kind: 'newer', ranked, options: { ...options, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
