@@ -82,7 +82,7 @@ export async function withResources<T>(
     let live: Promise<ClusterState['live']> | undefined;
     const probe = async (inner: AbortSignal): Promise<Observation> => {
       const { state, notes } = await observer.probe(inner);
-      if (needsLiveCount(state)) live ??= countLiveData(access, state, inner);
+      if (needsLiveCount(state)) live ??= countLiveData(access, state, kind === 'trim', inner);
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
       return {
         notes: [...notes, ...stored.notes],
@@ -101,9 +101,14 @@ export async function withResources<T>(
   }
 }
 
-async function countLiveData(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
-  const { measureLiveData, scanLimitsOf } = await import('./observe/live-data.ts');
-  return measureLiveData(access, state, signal, scanLimitsOf(state));
+async function countLiveData(
+  access: ClusterAccess,
+  state: ClusterState,
+  isTrim: boolean,
+  signal: AbortSignal,
+): Promise<ClusterState['live']> {
+  const { measureLiveData, TRIM_SCAN_LIMITS } = await import('./observe/live-data.ts');
+  return measureLiveData(access, state, signal, isTrim ? TRIM_SCAN_LIMITS : undefined);
 }
 
 /** A timer's growth is measured at the first probe, before the round has changed the sizes. */

@@ -7,7 +7,7 @@ import { policyOf, type Prefetched, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
 import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
 import type { MemberState, Plan } from './planner/types.ts';
-import { limitedHistoryText } from './planner/quota/notices.ts';
+import { quotaWarningOf } from './planner/quota/notices.ts';
 import { samplesFile } from './samples.ts';
 import type { Samples, Observation } from './types.ts';
 
@@ -20,8 +20,8 @@ export interface MaintenanceReport {
   readonly samples: Samples;
   /** The members for which etcd's own fragmentation alert fires. */
   readonly fragmented?: readonly AlertedMember[];
-  /** Set while the quota allows less history than its owner wants. */
-  readonly limitedHistory?: string | undefined;
+  /** Set if live data fills the quota, or the quota allows less history than its owner wants. */
+  readonly quotaWarning?: string | undefined;
 }
 
 /** The quota forecast for the member that will reach its quota first. */
@@ -49,8 +49,8 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
     ]);
     const policy = policyOf(cluster.maintenance, false);
     const fragmented = alertedMembers(observation.state, policy);
-    const limitedHistory = limitedHistoryText(observation.state, policy);
-    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, limitedHistory };
+    const quotaWarning = quotaWarningOf(observation.state, policy);
+    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, quotaWarning };
   } catch (error) {
     context.signal.throwIfAborted();
     if (!deadline.aborted) throw error;

@@ -15,7 +15,7 @@ import { QUICK_SCAN_LIMITS } from '../etcd/kv/live-data.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { safeLine } from '../inspect/display/text.ts';
-import { displayPrefix, PREFIX_DEPTH } from '../inspect/summary.ts';
+import { displayPrefix, PREFIX_DEPTH, prefixOf } from '../inspect/summary.ts';
 import { withStores } from '../store/stores.ts';
 import type { LiveKeyTally } from './live-key-tally.ts';
 import type { Levels, Origin } from './origin.ts';
@@ -44,6 +44,8 @@ const PERIOD = '1h';
 const PERIOD_MS = 3_600_000;
 /** The limit on compressed change log bytes to read: a few hundred thousand writes. */
 const MAX_SEGMENT_BYTES = 8 * 2 ** 20;
+/** If no prefix has this share of the bytes, their parents are compared. */
+const SCATTERED_SHARE = 0.1;
 const LOOKUP_TIMEOUT_MS = 15_000;
 
 export interface LargestWriterRequest {
@@ -146,6 +148,19 @@ interface Row {
 
 /** A client can write many kinds of objects, so its rows are summed. */
 export function largestOf(rows: readonly Row[]): LargestWriter | undefined {
+  const largest = largestAmong(rows);
+  // Keys such as /jobs/ID/state have as many prefixes as IDs.
+  const isScattered = largest !== undefined && largest.bytes < SCATTERED_SHARE * largest.totalBytes;
+  return isScattered ? largestAmong(rows.map(withFirstLevelOnly)) : largest;
+}
+
+function withFirstLevelOnly(row: Row): Row {
+  const { origin, bytes } = row;
+  if (origin === undefined || origin.kind !== undefined) return row;
+  return { origin: { ...origin, prefix: prefixOf(origin.prefix, 1, LEVELS.separator) }, bytes };
+}
+
+function largestAmong(rows: readonly Row[]): LargestWriter | undefined {
   const known = rows.flatMap(({ origin, bytes }) => (origin === undefined ? [] : [{ ...subjectOf(origin), bytes }]));
   const [first] = [...Map.groupBy(known, ({ writer, place: location }) => (writer === undefined ? `/${location}` : writer)).values()]
     .map((own) => ({ ...own.toSorted((a, b) => b.bytes - a.bytes)[0]!, bytes: sumOf(own) }))

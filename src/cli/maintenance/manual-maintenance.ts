@@ -4,6 +4,7 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { maintain, type MaintainRequest, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
+import { noticeText } from '../../maintenance/obstacles.ts';
 import type { Plan, Policy } from '../../maintenance/planner/types.ts';
 import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
 import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
@@ -213,7 +214,7 @@ export function roundCommandResult(result: RoundResult, observation: Observation
       failure,
       notices,
     },
-    text: [roundText(result), notices.map(({ message }) => `note: ${message}`), recoveryHint],
+    text: [roundText(result), notices.map(noticeText), recoveryHint],
   };
 }
 

@@ -2,7 +2,7 @@
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { type ErrorCode, errorDetails, ERRORS } from '../../errors.ts';
-import { obstaclesOf } from '../../maintenance/obstacles.ts';
+import { noticeText, obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
 import { formatBytes } from '../../util/units.ts';
@@ -93,7 +93,7 @@ function evaluateMaintenance(jobs: JobResults): Verdict {
 
   const obstacles = describeObstacles(round);
   const actions = roundsOf(jobs).flatMap((each) => each.actions);
-  const messages = [...actions, ...maintenanceNoticesOf(jobs)].map(({ message }) => message);
+  const messages = [...actions.map(({ message }) => message), ...maintenanceNoticesOf(jobs).map(noticeText)];
   if (obstacles.length > 0) return { outcome: 'refused', code: 'maintenance-failed', messages: [...obstacles, ...messages] };
   return done(messages);
 }

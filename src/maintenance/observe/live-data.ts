@@ -12,16 +12,18 @@ const SHOWN_PREFIXES = 4;
 /** From this share of the keys on, the others are assumed to be alike. */
 const MIN_COVERAGE = 0.25;
 
-/** Before NOSPACE, clients keep filling the database during the count. */
-const BEFORE_NOSPACE_LIMITS = { ...QUICK_SCAN_LIMITS, maxMs: 2_000, estimateMs: 1_500 };
+/** The writes in this last part of the history show who fills the database now. */
+const RECENT_DIVISOR = 10n;
+/** Below this share of the live data, those writes are only heartbeats. */
+const MIN_RECENT_SHARE = 0.01;
 
-export function scanLimitsOf({ alarms }: Pick<ClusterState, 'alarms'>): LiveLimits {
-  return alarms.length > 0 ? QUICK_SCAN_LIMITS : BEFORE_NOSPACE_LIMITS;
-}
+/** Clients keep filling the database while a trim counts. */
+export const TRIM_SCAN_LIMITS: LiveLimits = { ...QUICK_SCAN_LIMITS, maxMs: 2_000, estimateMs: 1_500 };
 
 interface Pass {
   readonly prefixes: Groups<{ keys: number; bytes: number }>;
   readonly writers: LiveKeyTally;
+  readonly recent: LiveKeyTally;
   readonly pages: PageTally;
   readonly keys: number;
 }
@@ -29,22 +31,25 @@ interface Pass {
 /** Maintenance works without these measurements, so errors are ignored. */
 export async function measureLiveData(
   access: ClusterAccess,
-  state: Pick<ClusterState, 'members'>,
+  state: Pick<ClusterState, 'members'> & Partial<Pick<ClusterState, 'revision' | 'compactRevision'>>,
   signal: AbortSignal,
   limits = QUICK_SCAN_LIMITS,
 ): Promise<ClusterState['live']> {
   const endpoint = sourceOf(state);
   if (endpoint === undefined) return undefined;
+  const { revision = 0n, compactRevision = 0n } = state;
+  const recentRevision = revision - (revision - compactRevision) / RECENT_DIVISOR;
   const keyPrefixOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);
   // The full scan is the first pass. If it runs out of time, a second pass samples all prefixes.
   const passes: Pass[] = [];
   const begin: Parameters<typeof readLiveData>[2]['begin'] = () => {
     const prefixes = new Groups({ keys: 0, bytes: 0 }, ({ bytes }) => bytes);
-    const pass = { prefixes, writers: new LiveKeyTally(LEVELS), pages: new PageTally(), keys: 0 };
+    const pass = { prefixes, writers: new LiveKeyTally(LEVELS), recent: new LiveKeyTally(LEVELS), pages: new PageTally(), keys: 0 };
     passes.push(pass);
     return (record, keys) => {
       prefixes.add(keyPrefixOf(record.key).toString('latin1'), { keys, bytes: keys * (record.key.length + record.value.length) });
       pass.writers.take(record, keys);
+      if (record.modRevision >= recentRevision) pass.recent.take(record, keys);
       pass.pages.take(record, keys);
       pass.keys += keys;
     };
@@ -57,6 +62,8 @@ export async function measureLiveData(
     const storedBytes = found.pages.total();
     const estimate = coverage >= MIN_COVERAGE ? { estimatedBytes: Math.round(storedBytes / coverage) } : {};
     const { groups } = found.prefixes.result();
+    const recent = largestOfLiveKeys(found.recent);
+    const isRecentTelling = recent !== undefined && recent.bytes >= MIN_RECENT_SHARE * amount.bytes;
     return {
       ...amount,
       ...(amount.whole ? { storedBytes } : estimate),
@@ -66,6 +73,7 @@ export async function measureLiveData(
         bytes: Math.round(bytes),
       })),
       writer: largestOfLiveKeys(found.writers),
+      recentWriter: isRecentTelling ? recent : undefined,
     };
   } catch {
     signal.throwIfAborted();

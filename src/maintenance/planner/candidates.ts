@@ -76,7 +76,7 @@ function whyNotWorthPause(member: MemberState, view: View): string | undefined {
   return willRefill && quotaShareOf(sizes) <= ALMOST_FULL ? 'new history will reuse its free pages' : undefined;
 }
 
-function needByThresholds(member: MemberState, { policy }: View): string | Check {
+function needByThresholds(member: MemberState, { policy, state }: View): string | Check {
   const { name } = member;
   const sizes = sizesOf(member);
   const free = freeBytes(sizes);
@@ -90,7 +90,7 @@ function needByThresholds(member: MemberState, { policy }: View): string | Check
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refused('nothing-to-gain', message, {
     member: name,
-    ...(near ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
+    ...(near && !isLimitedByQuota(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
   });
 }
 

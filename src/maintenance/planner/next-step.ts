@@ -74,7 +74,7 @@ function decide(view: View): Decision {
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planRecovery(view) : routine(view));
     case 'trim':
       if (noSpace.length > 0) return finished('NOSPACE is active, so its recovery compacts the history');
-      return planCut(view) ?? finished('the history fits the quota');
+      return planCut(view) ?? finished('no further cut is due');
     case 'defrag':
       return manualDefragmentation(view, request);
   }

@@ -242,6 +242,8 @@ export interface ClusterState {
         readonly writer?:
           | { readonly writer: string | undefined; readonly place: string; readonly bytes: number; readonly totalBytes: number }
           | undefined;
+        /** The same, for the keys that were written last. */
+        readonly recentWriter?: { readonly writer: string | undefined; readonly place: string } | undefined;
       }
     | undefined;
 }

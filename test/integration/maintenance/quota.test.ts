@@ -59,8 +59,9 @@ test("the first run of a timer cuts below etcd's own retention, and says what to
 
 test('live data near the quota costs no history, and its writer is named', async () => {
   await using cluster = await startSingle();
-  await churnUntil(cluster.members[0]!, 0.85 * QUOTA, (write) => `/hoard/${write}`);
-  const notices = [{ code: 'live-data-grows', message: expect.stringContaining('/hoard/') }];
+  await churnUntil(cluster.members[0]!, 0.6 * QUOTA, (write) => `/settled/${write}`);
+  await churnUntil(cluster.members[0]!, 0.85 * QUOTA, (write) => `/hoard/${write}/state`);
+  const notices = [{ code: 'live-data-grows', message: expect.stringContaining('writes to /hoard/.') }];
   expect((await runMaintain(cluster)).json()).toMatchObject({ outcome: 'nothing', actions: [], notices });
 });
 

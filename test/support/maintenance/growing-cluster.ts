@@ -51,7 +51,7 @@ export function simulate(story: Story): Outcome {
 function runDaemon(cluster: GrowingCluster): void {
   const tracker = new GrowthTracker();
   while (!cluster.hasEnded) {
-    tracker.observe({ inUseBytes: cluster.inUse, quotaBytes: QUOTA }, cluster.second * 1000);
+    tracker.observe({ inUseBytes: cluster.inUse, quotaBytes: QUOTA, revision: cluster.state().revision }, cluster.second * 1000);
     if (tracker.isRoundDue) {
       const { growth } = tracker;
       tracker.markPlanned();

@@ -8,7 +8,7 @@ import { NoticeLog } from './notice-log.ts';
 
 function guarding(percent: number, { enabled = true, disagree = false } = {}) {
   const fake = fakeContext(NOW_MS);
-  const member = { status: { dbSize: percent, dbSizeInUse: percent }, quota: { bytes: 100, source: 'status' } };
+  const member = { status: { dbSize: percent, dbSizeInUse: percent, revision: 1n }, quota: { bytes: 100, source: 'status' } };
   const observation = { view: { clusterId: 1n }, members: [member], alarms: [] } as unknown as Observation;
   const guard: QuotaGuard = new QuotaGuard(clusterConfig({ maintenance: maintenanceConfig({ enabled }) }), {
     ...fake.context,

@@ -57,7 +57,7 @@ export class QuotaGuard {
     this.#clusterId = view.clusterId;
     this.#probedMs = clock.monotonicMs();
     if (!isGuarded) return;
-    this.#tracker.observe(usage, this.#probedMs);
+    this.#tracker.observe({ ...usage, revision: usage.member.revision }, this.#probedMs);
     if (this.#tracker.isRoundDue || this.#tracker.probeIntervalMs < MAX_SLEEP_MS) wake();
   }
 

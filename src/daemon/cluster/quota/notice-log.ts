@@ -1,9 +1,9 @@
 /** Logs the notices of maintenance rounds. Rounds can be seconds apart, so each kind of notice is logged once a day. */
+import { isWarning } from '../../../maintenance/obstacles.ts';
 import type { Notice } from '../../../maintenance/planner/types.ts';
 import type { ClusterContext } from '../context.ts';
 
 const REPEAT_MS = 24 * 3_600_000;
-const INFORMATIVE_CODES: ReadonlySet<Notice['code']> = new Set(['near-quota', 'compaction-takeover']);
 
 export class NoticeLog {
   readonly #context: Pick<ClusterContext, 'clock' | 'logger'>;
@@ -18,7 +18,7 @@ export class NoticeLog {
     for (const { code, message } of notices) {
       if (clock.monotonicMs() - (this.#loggedMs.get(code) ?? -Infinity) < REPEAT_MS) continue;
       this.#loggedMs.set(code, clock.monotonicMs());
-      logger[INFORMATIVE_CODES.has(code) ? 'info' : 'warn']({ code }, message);
+      logger[isWarning({ code }) ? 'warn' : 'info']({ code }, message);
     }
   }
 }

@@ -3,6 +3,7 @@ import { actionText, clusterOf, HOUR_MS, MIB, POLICY, ROUTINE, rulesOf, stepsOf 
 import { EMPTY_PAST, memberState, NOW_MS } from '../../../../test/support/maintenance/plans.ts';
 import { plan } from '../plan.ts';
 import type { ClusterState, MemberState } from '../types.ts';
+import { GrowthTracker } from './growth.ts';
 import { noticesOf } from './notices.ts';
 
 const STREAMING = { gauges: { ...memberState('m1').gauges!, snapshotStreams: 1 } };
@@ -90,4 +91,14 @@ describe('near the quota', () => {
     expect(rulesOf(withFile(940))).toEqual(['not-needed']);
     expect(actionText(withFile(960))).toBe('defrag 2a');
   });
+});
+
+test('at the same growth, large values are cut earlier, because each commit copies several of them', () => {
+  const isDueAfter = (writes: bigint) => {
+    const tracker = new GrowthTracker();
+    tracker.observe({ inUseBytes: 39 * MIB, quotaBytes: 64 * MIB, revision: 100n }, 0);
+    tracker.observe({ inUseBytes: 42 * MIB, quotaBytes: 64 * MIB, revision: 100n + writes }, 6_000);
+    return tracker.isRoundDue;
+  };
+  expect([isDueAfter(3_000n), isDueAfter(3n)]).toEqual([false, true]);
 });

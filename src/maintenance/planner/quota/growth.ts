@@ -12,6 +12,12 @@ const MIN_PROBE_MS = 1_000;
 const REACTION_MS = 15_000;
 /** A snapshot may begin at any time, and no page is freed until it has been read. */
 const SNAPSHOT_BYTES_PER_SECOND = 100e6;
+/**
+ * Each commit copies a leaf of several values to adjacent pages, and frees the old ones only later. With values of 1 MB,
+ * the file was measured to be 11 MB ahead of the bytes in use. So there must be room for this many more writes.
+ */
+const COPIED_WRITES = 12;
+const MAX_COPIED_MS = 60_000;
 /** A few large writes within one second are not a rate. */
 const MIN_RATE_SPAN_MS = 5_000;
 /** A compaction hides the growth between two probes, so the last rate fades instead of being replaced. */
@@ -29,23 +35,28 @@ const TIMER_MARGIN = 1.25;
 const MAX_EXTRAPOLATION = 4;
 const RECENT_RUNS = 6;
 
+type Probed = Usage & { readonly revision: bigint };
+
 /** Follows the probes of a daemon, and decides when it probes and plans again. All times are monotonic. */
 export class GrowthTracker {
-  #last: (Usage & { readonly atMs: number }) | undefined;
+  #last: (Probed & { readonly atMs: number }) | undefined;
   #bytesPerSecond = 0;
+  #msPerWrite = 0;
   /** The bytes in use from which `addedBytes` counts. */
   #baseBytes = 0;
   /** The fewest bytes in use since the last round. Undefined once the pressure has ended. */
   #plannedBytes: number | undefined;
 
-  observe({ inUseBytes, quotaBytes }: Usage, atMs: number): void {
+  observe({ inUseBytes, quotaBytes, revision }: Probed, atMs: number): void {
     const before = this.#last;
-    const usage = { inUseBytes, quotaBytes, atMs };
+    const usage = { inUseBytes, quotaBytes, revision, atMs };
     this.#last = usage;
     if (before === undefined || inUseBytes < EMPTY_SHARE * quotaBytes) this.#baseBytes = inUseBytes;
     if (before === undefined) return;
 
     const spanMs = atMs - before.atMs;
+    const hasGrown = revision > before.revision && inUseBytes > before.inUseBytes;
+    if (hasGrown) this.#msPerWrite = spanMs / Number(revision - before.revision);
     const measured = ((inUseBytes - before.inUseBytes) * 1000) / Math.max(MIN_RATE_SPAN_MS, spanMs);
     const faded = this.#bytesPerSecond * 0.5 ** (spanMs / RATE_HALF_LIFE_MS);
     // Short spans add up to one rate.
@@ -60,7 +71,8 @@ export class GrowthTracker {
     if (this.#last === undefined) return undefined;
     const { inUseBytes, quotaBytes } = this.#last;
     const bytesPerSecond = this.#bytesPerSecond;
-    const neededMs = REACTION_MS + (inUseBytes / SNAPSHOT_BYTES_PER_SECOND) * 1000;
+    const copiedMs = Math.min(MAX_COPIED_MS, COPIED_WRITES * this.#msPerWrite);
+    const neededMs = REACTION_MS + copiedMs + (inUseBytes / SNAPSHOT_BYTES_PER_SECOND) * 1000;
     const affordableMs = ((MAX_RESERVED_SHARE * quotaBytes) / bytesPerSecond) * 1000;
     return { bytesPerSecond, horizonMs: Math.min(neededMs, affordableMs), addedBytes: inUseBytes - this.#baseBytes };
   }

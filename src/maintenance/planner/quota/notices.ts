@@ -36,11 +36,12 @@ function firstCut(before: ClusterState, view: View): Notice | undefined {
   return wasReported ? undefined : { code: 'history-cut', message: cutText(view) };
 }
 
-/** Describes the history that is left while the quota limits it, for `status`. */
-export function limitedHistoryText(state: ClusterState, policy: Policy): string | undefined {
+/** Describes for `status` that live data fills the quota, or that the quota limits the history. */
+export function quotaWarningOf(state: ClusterState, policy: Policy): string | undefined {
   const { cut } = state.past;
   const isCutShort = isLimitedByQuota(state) && cut?.earlyMs === cut?.atMs;
-  return isCutShort ? cutText({ state, policy }) : undefined;
+  const live = state.alarms.length === 0 ? liveDataGrows(state) : undefined;
+  return live?.message ?? (isCutShort ? cutText({ state, policy }) : undefined);
 }
 
 function cutText(view: Pick<View, 'state' | 'policy'>): string {
@@ -52,7 +53,7 @@ function cutText(view: Pick<View, 'state' | 'policy'>): string {
   const isQuotaAssumed = members.some(({ reachable, quota }) => reachable && quota.source === 'default');
   const quota = isQuotaAssumed ? 'Set maintenance.quota if the quota is above 2 GiB, raise' : 'Raise';
   const kept = `${keepText({ revisions: Number(revision - compactRevision) })}${age}${wanted}`;
-  return `the history does not fit the quota, so it was cut to ${kept}. ${quota} --quota-backend-bytes, write less (\`etcd-warden changes --summary\`), or keep less (${setting})`;
+  return `the history does not fit the quota, so it was cut to ${kept}. ${quota} --quota-backend-bytes, write less (\`etcd-warden changes --summary\`), or accept a shorter history (${setting})`;
 }
 
 function liveDataGrows(state: ClusterState): Notice | undefined {
@@ -70,9 +71,10 @@ function liveDataGrows(state: ClusterState): Notice | undefined {
   const parts = [`${inUseText(pressure)}, and about ${formatBytes(liveBytes)} of that is live data, which no compaction frees`];
   const leftMs = ((quotaBytes - inUseBytes) / (growth?.bytesPerSecond ?? 0)) * 1000;
   if (leftMs > 0 && leftMs < MAX_TIME_LEFT_MS) parts.push(`at the current rate, etcd rejects writes in ${formatDurationShort(leftMs)}`);
-  if (live.writer !== undefined) {
-    const { writer, place } = live.writer;
-    parts.push(writer === undefined ? `most data was written to ${place}` : `the top writer is ${writer} (${place})`);
+  const top = live.recentWriter ?? live.writer;
+  if (top !== undefined) {
+    const { writer, place } = top;
+    parts.push(writer === undefined ? `the top writer writes to ${place}` : `the top writer is ${writer} (${place})`);
   }
   return { code: 'live-data-grows', message: `${parts.join('; ')}. Delete keys, or raise --quota-backend-bytes` };
 }

@@ -31,8 +31,8 @@ describe('with a daemon', () => {
         const load = (second: number) => ({ history: second % (quietSeconds + busySeconds) < quietSeconds ? 0 : 1 / fillSeconds });
         const { refusedSeconds, cuts, notices } = simulate({ ...given, live, history: used * (1 - live), load, seconds: 1_500 });
         expect(refusedSeconds).toBe(0);
-        // Some 35 seconds of writes must stay free.
-        const fits = Math.min(0.8, 0.93 - 36 / fillSeconds);
+        // Some 35 seconds of writes, and a few large values, must stay free.
+        const fits = Math.min(0.8, 0.9 - 36 / fillSeconds);
         for (const { inUse, kept, keptRevisions } of cuts) {
           expect(inUse).toBeGreaterThanOrEqual(fits);
           // If the oldest revisions are the largest, a small cut frees more than it has to.
