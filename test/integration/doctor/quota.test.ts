@@ -77,9 +77,9 @@ test('live data that fills the quota calls for a larger quota', async () => {
   await live.warden.backup();
   const { report } = await runCheck(live);
   expect(codes(report)).toEqual(['full-of-data']);
-  expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; [\d.]+m?s ago the largest prefix was \/app\/orders\/$/);
+  expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; the largest prefix is \/app\/orders\/$/);
   const [finding] = report.findings;
-  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^largest prefixes in the backup from .*: \/app\/orders\/ \d+.\d MiB/));
+  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^largest prefixes in the live data: \/app\/orders\/ \d+.\d MiB/));
   const writer =
     /^since the live keys were created, most data was written to \/app\/orders\/: about 19.\d MiB of 19.\d MiB; `etcd-warden changes --summary --config /;
   expect(finding!.evidence).toContainEqual(expect.stringMatching(writer));
@@ -101,7 +101,7 @@ test('history that fills the quota can be compacted', async () => {
   const { report, memory } = await runCheck(history);
   expect(codes(report)).toEqual(['quota-near']);
   const [finding] = report.findings;
-  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^a compaction can free up to 1\d.\d MiB of history$/));
+  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^a compaction can free up to 22.\d MiB of history$/));
   const configArg = `--config ${warden.configPath}`;
   expect(commandsOf(finding)).toEqual([`etcd-warden compact --keep 10 --yes ${configArg}`, `etcd-warden defrag --all --yes ${configArg}`]);
   const { lineage } = await withStores(warden.config, ['disk'], silentLogger, (stores) =>
@@ -119,6 +119,6 @@ test('history that fills the quota can be compacted', async () => {
     quota: { backup: id, value: { ...(memory.learned.quota!.value as object), prefixes: [{ prefix: '/kept/', bytes: 1 }] } },
   };
   const again = await runCheck(history, 'schedule', { ...memory, learned }, id);
-  expect(again.report.findings[0]!.evidence).toContainEqual(expect.stringContaining('/kept/'));
+  expect(again.memory.learned.quota).toEqual(learned.quota);
   expect(again.report.measured).not.toContain('/kept/');
 });
