@@ -20,7 +20,7 @@ import {
 import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
 import { pausesWholeCluster } from './gates-single-member.ts';
-import { isLimitedByQuota } from './quota/pressure.ts';
+import { isCutShort } from './quota/pressure.ts';
 import { diskSpace } from './gates-disk.ts';
 
 /**
@@ -72,7 +72,7 @@ function whyNotWorthPause(member: MemberState, view: View): string | undefined {
   const sizes = sizesOf(member);
   if (pausesWholeCluster(view) && !policy.allowSingleMember && !isNearQuota(sizes, policy))
     return 'it is far from its quota, and defragmentation would pause the whole cluster (maintenance.allowSingleMember)';
-  const willRefill = isLimitedByQuota(state) && !isFragmented(sizes, policy);
+  const willRefill = isCutShort(state) && !isFragmented(sizes, policy);
   return willRefill && quotaShareOf(sizes) <= ALMOST_FULL ? 'new history will reuse its free pages' : undefined;
 }
 
@@ -90,7 +90,7 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refused('nothing-to-gain', message, {
     member: name,
-    ...(near && !isLimitedByQuota(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
+    ...(near && !isCutShort(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
   });
 }
 

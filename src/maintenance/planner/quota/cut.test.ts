@@ -91,6 +91,12 @@ describe('near the quota', () => {
     expect(rulesOf(withFile(940))).toEqual(['not-needed']);
     expect(actionText(withFile(960))).toBe('defrag 2a');
   });
+
+  test('the space of history that had expired anyway is given back', () => {
+    const past = { ...EMPTY_PAST, cut: { ...CUT, earlyMs: undefined } };
+    const state = using(700, { past }, () => ({ dbSize: 900 * MIB }));
+    expect(actionText(plan(state, POLICY, ROUTINE))).toBe('defrag 2a');
+  });
 });
 
 test('at the same growth, large values are cut earlier, because each commit copies several of them', () => {

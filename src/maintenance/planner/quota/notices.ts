@@ -7,7 +7,7 @@ import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../thr
 import type { ClusterState, Notice, Policy } from '../types.ts';
 import { isWithin, viewOf, type View } from '../view.ts';
 import { inUseText, planCut } from './cut.ts';
-import { hasGrownNotably, isLimitedByQuota, isUnderPressure, pressureOf } from './pressure.ts';
+import { hasGrownNotably, isCutShort, isLimitedByQuota, isUnderPressure, pressureOf } from './pressure.ts';
 
 /** A cut is reported again only after the configured history has fitted for this long. */
 const REPORT_AGAIN_MS = 7 * 24 * 3_600_000;
@@ -38,10 +38,8 @@ function firstCut(before: ClusterState, view: View): Notice | undefined {
 
 /** Describes for `status` that live data fills the quota, or that the quota limits the history. */
 export function quotaWarningOf(state: ClusterState, policy: Policy): string | undefined {
-  const { cut } = state.past;
-  const isCutShort = isLimitedByQuota(state) && cut?.earlyMs === cut?.atMs;
   const live = state.alarms.length === 0 ? liveDataGrows(state) : undefined;
-  return live?.message ?? (isCutShort ? cutText({ state, policy }) : undefined);
+  return live?.message ?? (isCutShort(state) ? cutText({ state, policy }) : undefined);
 }
 
 function cutText(view: Pick<View, 'state' | 'policy'>): string {

@@ -99,9 +99,15 @@ export function hasHistoryWorthCutting({ inUseBytes, liveBytes, quotaBytes, isIm
   return inUseBytes - liveBytes >= Math.max(MIN_HISTORY_SHARE * quotaBytes, uncertainBytes);
 }
 
-/** Whether the last compaction was made for the quota, so that the history will grow back into the free pages. */
+/** Whether the last compaction was made for the quota. */
 export function isLimitedByQuota({ past: { cut }, compactRevision = 0n }: Pick<ClusterState, 'past' | 'compactRevision'>): boolean {
   return cut !== undefined && cut.revision === compactRevision;
+}
+
+/** Whether that compaction removed history that its owner wanted, which will therefore grow back into the free pages. */
+export function isCutShort(state: Pick<ClusterState, 'past' | 'compactRevision'>): boolean {
+  const { cut } = state.past;
+  return isLimitedByQuota(state) && cut?.earlyMs === cut?.atMs;
 }
 
 function expectedBytesOf(growth: Growth | undefined, atMostMs = Infinity): number {
