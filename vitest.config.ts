@@ -6,7 +6,7 @@ import { DurationReporter } from './tools/tests/durations.ts';
 // There are two workers, because the target hosts have two cores, and a three-member etcd per integration file already
 // uses more than that.
 /** These files mock modules, or use modules that keep state for the lifetime of the process. */
-const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/net/ca-certificates.test.ts'];
+const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/util/net/ca-certificates.test.ts'];
 /** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
 const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { MEMORY_FLAGS } from '../src/runtime/memory-flags.ts';
+import { MEMORY_FLAGS } from '../src/util/runtime/memory-flags.ts';
 import { program } from '../tools/programs.ts';
 import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';

@@ -9,7 +9,7 @@ import { createArchiveWriter } from '../src/archive/archive-writer.ts';
 import { encodeEnd, encodeHeader, encodeRecordStart, encodeTime, SEGMENT_SCHEMA } from '../src/changes/segments/frames.ts';
 import { segmentKey } from '../src/changes/segments/segments.ts';
 import type { Manifest } from '../src/format/types.ts';
-import { MEMORY_FLAGS } from '../src/runtime/memory-flags.ts';
+import { MEMORY_FLAGS } from '../src/util/runtime/memory-flags.ts';
 import { encodeKeyValue } from '../src/mvcc/key-value.ts';
 import { encodeRevision } from '../src/mvcc/revision.ts';
 import { startCluster } from '../test/support/etcd/cluster.ts';

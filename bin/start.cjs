@@ -7,7 +7,7 @@ const url = require('node:url');
 // that root later runs outside the files that a package manager installs and verifies. Also, a host runs a restore only
 // once, when no cache exists yet.
 
-// These flags match src/runtime/memory-flags.ts, which explains them.
+// These flags match src/util/runtime/memory-flags.ts, which explains them.
 const FLAGS = ['--max-semi-space-size=2', '--single-threaded-gc', '--no-allocation-site-pretenuring'];
 /** An installation from git needs these flags. Jobs and worker threads inherit them. */
 const TYPE_STRIPPING_FLAGS = ['--disable-warning=ExperimentalWarning', `--require=${path.join(__dirname, 'types.cjs')}`];

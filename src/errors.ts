@@ -121,6 +121,11 @@ export function usageError(message: string, hint?: string): WardenError {
   return new WardenError('usage', message, { hint });
 }
 
+/** Creates the error for an operation that a safety check forbids. */
+export function refused(message: string, hint?: string): WardenError {
+  return new WardenError('refused', message, { hint });
+}
+
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { asError } from '../errors.ts';
-import { startWorker } from '../runtime/worker.ts';
+import { startWorker } from '../util/runtime/worker.ts';
 
 /** The number of buffers that may be queued for the thread, so that the decoder can run ahead. */
 const MAX_QUEUED_BUFFERS = 6;

@@ -5,7 +5,7 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { crashPoint } from '../runtime/crash-points.ts';
+import { crashPoint } from '../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
 import { copyOwner } from '../util/owner.ts';
 import { makePrivate } from '../store/local/network-share.ts';

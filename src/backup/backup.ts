@@ -7,12 +7,12 @@ import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import type { BackupHooks, BackupRequest, TakenBackup } from './phases/backup-run.ts';
-import { takeBackup } from './phases/take-backup.ts';
+import type { BackupHooks, BackupRequest, TakenBackup } from './take/backup-run.ts';
+import { takeBackup } from './take/take-backup.ts';
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
 
-export type { BackupRequest } from './phases/backup-run.ts';
+export type { BackupRequest } from './take/backup-run.ts';
 export type { BackupResult } from './take/manifest.ts';
 
 interface TakenBackups extends TakenBackup {

@@ -6,11 +6,11 @@ import {
   planAcceptance,
   readLossOfFlag,
   withGenerationToAccept,
-} from '../backup/acceptance.ts';
+} from '../restore/accept/generation.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import type { LossAccount } from '../loss/types.ts';
+import type { LossAccount } from '../restore/loss/account/types.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult, signedFactContext } from './facts.ts';

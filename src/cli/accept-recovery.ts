@@ -1,12 +1,12 @@
 /** The parts of `accept-cluster` that follow a recovery: the choice between two clusters, and the size of the new one. */
-import { planChoice, probeIfRunning, recordChoice } from '../backup/cluster-choice.ts';
+import { planChoice, probeIfRunning, recordChoice } from '../restore/accept/cluster-choice.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { withStores } from '../store/stores.ts';
-import { acceptSize } from '../succession/voters.ts';
+import { acceptSize } from '../backup/succession/voters.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';

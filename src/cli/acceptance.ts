@@ -1,5 +1,5 @@
 /** The one way in which `accept-cluster` records a history: after its account. */
-import type { LossAccount } from '../loss/types.ts';
+import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { PREVIEW_ACCEPTANCE } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';

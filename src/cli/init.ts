@@ -5,7 +5,7 @@ import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
-import type { LossAccount } from '../loss/types.ts';
+import type { LossAccount } from '../restore/loss/account/types.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';

@@ -1,6 +1,6 @@
 /** Entry point of the command line. */
-import { extendConnectTimeout } from '../net/connect-timeout.ts';
-import { enableSourceMaps } from '../runtime/source-maps.ts';
+import { extendConnectTimeout } from '../util/net/connect-timeout.ts';
+import { enableSourceMaps } from '../util/runtime/source-maps.ts';
 import { exitQuietlyOnClosedPipe } from './output/terminal.ts';
 import { runCli } from './run.ts';
 

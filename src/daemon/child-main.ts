@@ -1,6 +1,6 @@
 /** The entry point of a job's process. A running daemon starts this path even after an upgrade: do not rename it. */
-import { extendConnectTimeout } from '../net/connect-timeout.ts';
-import { enableSourceMaps } from '../runtime/source-maps.ts';
+import { extendConnectTimeout } from '../util/net/connect-timeout.ts';
+import { enableSourceMaps } from '../util/runtime/source-maps.ts';
 import { runJob } from './jobs/registry.ts';
 import { serveJob } from './jobs/serve-job.ts';
 

@@ -27,8 +27,8 @@ import { listChangeLog, storedSource } from './stored-backups.ts';
 import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
-import { assessStored } from '../succession/with-catalog.ts';
-import type { SuccessionState } from '../succession/types.ts';
+import { assessStored } from '../backup/succession/with-catalog.ts';
+import type { SuccessionState } from '../backup/succession/types.ts';
 import { explainFindings } from './assessment/assess.ts';
 
 const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];

@@ -1,12 +1,11 @@
 /** Chooses the etcd binary that a drill starts. */
 import { join } from 'node:path';
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { isScript, readUnitBinary } from '../platform/instances/binary.ts';
 import { listUnits } from '../platform/instances/units.ts';
-import { refused } from '../restore-build/errors.ts';
-import { type EtcdBinary, findEtcd } from '../restore-build/etcd-binaries.ts';
-import type { EtcdMinor } from '../restore-build/types.ts';
-import { chooseMinor } from '../restore-build/versions.ts';
+import { type EtcdBinary, findEtcd } from '../restore/build/etcd-binaries.ts';
+import type { EtcdMinor } from '../restore/build/types.ts';
+import { chooseMinor } from '../restore/build/versions.ts';
 
 interface ScratchServer {
   readonly etcd: EtcdBinary | undefined;

@@ -12,7 +12,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
 import { checkRestored } from '../restore/check/check.ts';
-import type { RestoreContext } from '../restore-build/types.ts';
+import type { RestoreContext } from '../restore/build/types.ts';
 
 /** These timeouts are generous, because the scratch etcd runs at the lowest priority. The drill timeout cancels slow calls. */
 const READY_TIMEOUT_MS = 10 * 60_000;

@@ -17,7 +17,7 @@ import { type Backup, clusterIdsOf } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { formatDuration } from '../util/units.ts';
 import type { JobContext } from '../context.ts';
-import { asError, errorDetails, WardenError, type ErrorCode } from '../errors.ts';
+import { asError, type ErrorCode, errorDetails, refused, usageError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/object-keys.ts';
 import type { DrillStats } from '../format/types.ts';
 import { describeNeeds } from '../kubernetes/encryption/needed-keys.ts';
@@ -33,10 +33,9 @@ import type { RecoveryPoint } from '../restore/changes/types.ts';
 import { randomRecoveryPoint } from '../restore/changes/random-recovery-point.ts';
 import { sourceOfRecoveryPoint } from '../restore/changes/point-in-time-source.ts';
 import { newestGoodBackup } from '../restore/choose-backup.ts';
-import { refused, usageError } from '../restore-build/errors.ts';
-import { sourceOfBackup } from '../restore-build/snapshot-source.ts';
+import { sourceOfBackup } from '../restore/build/snapshot-source.ts';
 import { chooseServer } from './choose-server.ts';
-import { sweepDrills } from '../restore-build/scratch/scratch-directory.ts';
+import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 
 export interface DrillRequest {

@@ -8,9 +8,9 @@ import { openBolt } from '../boltdb/bolt.ts';
 import { hex } from '../etcd/ids.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import { readStoredMembers } from '../mvcc/members.ts';
-import { scanDatabaseFile } from '../restore-build/database/measure.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../restore-build/directory/wal.ts';
-import type { EtcdMinor, NewCluster } from '../restore-build/types.ts';
+import { scanDatabaseFile } from '../restore/build/database/measure.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../restore/build/directory/wal.ts';
+import type { EtcdMinor, NewCluster } from '../restore/build/types.ts';
 import { mismatchError } from './compare.ts';
 
 export interface OfflineOptions {

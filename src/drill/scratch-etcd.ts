@@ -6,11 +6,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { WardenError } from '../errors.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import type { ClusterAccess, NewMember } from '../etcd/types.ts';
-import type { EtcdBinary } from '../restore-build/etcd-binaries.ts';
+import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
 import { createDrillCertificate } from './certificate.ts';
-import { PID_FILE } from '../restore-build/scratch/scratch-directory.ts';
-import { etcdExitError } from '../restore-build/scratch/exit-error.ts';
-import { startGuarded, type GuardedProcess } from '../restore-build/scratch/guarded-process.ts';
+import { PID_FILE } from '../data-dir/drill-directory.ts';
+import { etcdExitError } from '../restore/build/scratch/exit-error.ts';
+import { startGuarded, type GuardedProcess } from '../restore/build/scratch/guarded-process.ts';
 
 export interface DrillServer {
   readonly access: ClusterAccess;

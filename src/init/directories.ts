@@ -4,7 +4,7 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { WardenError } from '../errors.ts';
-import { changeOwner } from '../local-data/owner.ts';
+import { changeOwner } from '../data-dir/owner.ts';
 import { command } from '../util/quote.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
 import { findForeignEntry } from './own-store.ts';

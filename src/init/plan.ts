@@ -11,7 +11,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
-import { drillBytesOf } from '../restore-build/scratch/scratch-directory.ts';
+import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
 import { describeCompaction } from './compaction.ts';

@@ -5,7 +5,7 @@
 import { lstat, rename, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
-import { changeOwner, type Owner } from '../local-data/owner.ts';
+import { changeOwner, type Owner } from '../data-dir/owner.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
 import { syncDirectory } from '../store/local/directories.ts';
 

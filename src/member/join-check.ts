@@ -1,7 +1,7 @@
 /** Checks that the etcd of this host could join a cluster, before a member is stopped, removed or added for it. */
 import { probePort } from '../etcd/cluster/port-state.ts';
 import type { ListedMember, MemberStatus } from '../etcd/types.ts';
-import type { Refusal } from '../local-data/data-dir.ts';
+import type { Refusal } from '../data-dir/data-dir.ts';
 import type { EtcdService } from '../platform/service/types.ts';
 import { neededRelease } from '../platform/start/version.ts';
 import { formatBytes } from '../util/units.ts';

@@ -1,8 +1,8 @@
 /** Makes one HTTP request to a configured URL. Errors name only the host, because the path often contains a secret. */
 import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
-import { proxyEnvFor } from '../net/proxy.ts';
-import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../net/ca-certificates.ts';
+import { proxyEnvFor } from '../util/net/proxy.ts';
+import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../util/net/ca-certificates.ts';
 
 export interface OutgoingRequest {
   readonly url: string;

@@ -7,7 +7,7 @@ import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'no
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { asError } from '../errors.ts';
-import { isWithin } from '../local-data/mounts.ts';
+import { isWithin } from '../data-dir/mounts.ts';
 import { exists, readText } from './instances/files.ts';
 import { readKubeletSockets } from './start/kubelet.ts';
 

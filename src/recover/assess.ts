@@ -1,19 +1,19 @@
 /** Prepares a rebuild: reads its source, and tries what its steps will need. Changes nothing. */
 import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
+import { refused } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { hasV2Data } from '../local-data/v2-data.ts';
-import type { Omission } from '../loss/types.ts';
+import { hasV2Data } from '../data-dir/v2-data.ts';
+import type { Omission } from '../restore/loss/account/types.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
-import { DEFAULT_REVISION_BUMP } from '../restore-build/database/revision-bump.ts';
-import { refused } from '../restore-build/errors.ts';
+import { DEFAULT_REVISION_BUMP } from '../restore/build/database/revision-bump.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
 import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
-import { leaseWarningsOf } from '../restore-plan/lease-warning.ts';
-import { hostOf } from '../restore-plan/shell.ts';
-import type { PreparedRestore } from '../restore/prepare.ts';
+import { leaseWarningsOf } from '../restore/plan/lease-warning.ts';
+import { hostOf } from '../restore/plan/shell.ts';
+import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';

@@ -2,7 +2,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import type { RestoreInputs } from '../restore/prepare.ts';
+import type { RestoreInputs } from '../restore/prepare/prepare.ts';
 
 export interface RecoverContext extends JobContext {
   /** The settings of the cluster. Without a configured connection, they have that of this host's member. */

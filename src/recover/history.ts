@@ -4,6 +4,7 @@
  */
 import { withFile } from '../archive/file-access.ts';
 import { type Bucket, openBolt } from '../boltdb/bolt.ts';
+import { newestAcceptedBackup } from '../catalog/eligible.ts';
 import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { withMember } from '../etcd/client/member-client.ts';
@@ -13,8 +14,7 @@ import { displayKey } from '../inspect/display/text.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
 import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { isRevision, isTombstone } from '../mvcc/revision.ts';
-import { newestAcceptedBackup } from '../restore/choose-backup.ts';
-import type { DataDirectory } from '../member-data/inspect.ts';
+import type { DataDirectory } from '../restore/from-member/inspect.ts';
 
 const SAMPLED_KEYS = 1_000n;
 const ZERO = Buffer.from([0]);

@@ -1,11 +1,11 @@
 /** Checks the credentials against the users in the data. Without the root role, the new member could not be verified. */
 import { existsSync } from 'node:fs';
 import { readCertificateFile } from '../doctor/certificates/chain.ts';
+import { refused } from '../errors.ts';
 import { redactUser } from '../etcd/client/etcdctl.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { RootUser } from '../mvcc/auth.ts';
-import { refused } from '../restore-build/errors.ts';
-import type { SnapshotSummary } from '../restore-build/snapshot-summary.ts';
+import type { SnapshotSummary } from '../restore/build/snapshot-summary.ts';
 import { command } from '../util/quote.ts';
 
 type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;

@@ -1,6 +1,6 @@
 /** Collects the histories that a rebuild gives up. Changes nothing. */
-import type { DataPaths } from '../local-data/data-dir.ts';
-import type { History, Omission, OtherHistory } from '../loss/types.ts';
+import type { DataPaths } from '../data-dir/data-dir.ts';
+import type { History, Omission, OtherHistory } from '../restore/loss/account/types.ts';
 import { compareCopies } from '../restore/loss/compare.ts';
 import { memberCopyOf, readDiskCopy, unreadableCopy, withHistory } from '../restore/loss/copies.ts';
 import { isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from '../restore/loss/source.ts';

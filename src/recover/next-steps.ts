@@ -1,8 +1,8 @@
 /** The steps that are left to the operator after a recovery. Pure. */
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { heldPathOf, manifestOf } from '../platform/static-pods.ts';
-import { restartCaches } from '../restore-plan/steps.ts';
-import { hostOf } from '../restore-plan/shell.ts';
+import { restartCaches } from '../restore/plan/steps.ts';
+import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { locationOf, othersOf } from './decide/members.ts';

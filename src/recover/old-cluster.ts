@@ -10,7 +10,7 @@ import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
 import type { Claim } from '../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
-import { type Sighting, sightMembers } from '../succession/sightings.ts';
+import { type Sighting, sightMembers } from '../backup/succession/sightings.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { fetchClaim } from './claim-port.ts';
 import type { RecoverContext } from './context.ts';

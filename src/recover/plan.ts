@@ -1,11 +1,11 @@
 /** Gathers the facts that the decision requests, until it has a plan. Changes nothing. */
 import { diagnoseHost } from '../doctor/host/diagnose.ts';
 import { hex } from '../etcd/ids.ts';
-import { inspectDataDir } from '../local-data/data-dir.ts';
+import { inspectDataDir } from '../data-dir/data-dir.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
-import { listClaims } from '../succession/claims.ts';
-import { watchStoredWrites } from '../succession/stored-writes.ts';
+import { listClaims } from '../backup/succession/claims.ts';
+import { watchStoredWrites } from '../backup/succession/stored-writes.ts';
 import type { FindingCode } from '../telemetry/findings/findings.ts';
 import { wait } from '../util/waiting.ts';
 import { type Proposal, proposeRebuild } from './assess.ts';

@@ -1,20 +1,19 @@
 /** The steps that turn this host into a new cluster of one member. */
 import { readFile } from 'node:fs/promises';
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { decodeRestoreRecord } from '../format/restore-record.ts';
 import type { RestoreRecord } from '../format/types.ts';
-import { hasData } from '../local-data/data-dir.ts';
-import type { LossAccount } from '../loss/types.ts';
+import { hasData } from '../data-dir/data-dir.ts';
+import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readIdentity } from '../platform/instances/list.ts';
 import { checkRestored, type RestoredCheck } from '../restore/check/check.ts';
-import { resolveLocation } from '../restore-build/directory/location.ts';
-import { refused } from '../restore-build/errors.ts';
-import { newCluster, parseInitialCluster } from '../restore-build/identity.ts';
-import { lossSentences } from '../member-data/reconstruction.ts';
+import { resolveLocation } from '../restore/build/directory/location.ts';
+import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
+import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
-import { prepareRestore } from '../restore/prepare.ts';
+import { prepareRestore } from '../restore/prepare/prepare.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
 import { rebuildOrder } from './decide/order.ts';

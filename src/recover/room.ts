@@ -1,9 +1,9 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
-import type { DataPaths } from '../local-data/data-dir.ts';
-import { findExisting } from '../local-data/paths.ts';
-import { WAL_FILE_BYTES } from '../local-data/wal.ts';
+import type { DataPaths } from '../data-dir/data-dir.ts';
+import { findExisting } from '../data-dir/paths.ts';
+import { WAL_FILE_BYTES } from '../data-dir/wal.ts';
 import { fillsQuota } from '../member/quota.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { withTimeout } from '../util/timeouts.ts';

@@ -1,4 +1,5 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
+import { isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { acceptedClusterIds } from '../catalog/history/generations.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
@@ -6,12 +7,11 @@ import type { ListedMember } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { valueOf } from '../platform/settings.ts';
-import { isEligible, newestAcceptedBackup } from '../restore/choose-backup.ts';
-import { type DataDirectory, inspectDataDir } from '../member-data/inspect.ts';
-import { traceMembers } from '../member-data/member-traces.ts';
-import { parseInitialCluster } from '../restore-build/identity.ts';
+import { type DataDirectory, inspectDataDir } from '../restore/from-member/inspect.ts';
+import { traceMembers } from '../restore/from-member/member-traces.ts';
+import { parseInitialCluster } from '../restore/build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
-import type { Sighting } from '../succession/sightings.ts';
+import type { Sighting } from '../backup/succession/sightings.ts';
 import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
 import { othersOf } from './decide/members.ts';

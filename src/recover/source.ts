@@ -1,20 +1,20 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
 import { join } from 'node:path';
-import { type ErrorCode, WardenError } from '../errors.ts';
+import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
+import { type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { isWithin } from '../local-data/mounts.ts';
+import { isWithin } from '../data-dir/mounts.ts';
 import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
-import { chooseBackup, newestAcceptedBackup, acceptedBackups } from '../restore/choose-backup.ts';
-import { refused } from '../restore-build/errors.ts';
+import { chooseBackup } from '../restore/choose-backup.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
-import type { LogApplier } from '../member-data/data-dir-source.ts';
-import { lastPoint } from '../member-data/inspect.ts';
+import type { LogApplier } from '../restore/from-member/data-dir-source.ts';
+import { lastPoint } from '../restore/from-member/inspect.ts';
 import { fixedSourceOf, revisionReached } from '../restore/loss/prepared.ts';
-import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
-import type { DatabaseSink } from '../restore-build/types.ts';
+import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
+import type { DatabaseSink } from '../restore/build/types.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
 import { sourceChoices } from './decide/history.ts';

@@ -10,7 +10,7 @@ import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
 import { isSet, valueOf } from '../platform/settings.ts';
-import { inspectDataDir } from '../member-data/inspect.ts';
+import { inspectDataDir } from '../restore/from-member/inspect.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum } from './decide/gates.ts';

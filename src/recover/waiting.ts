@@ -6,7 +6,7 @@ import { recoveringKey } from '../etcd/kv/own-keys.ts';
 import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
-import { listRecoveries, publishClaim } from '../succession/claims.ts';
+import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';

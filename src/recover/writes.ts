@@ -4,7 +4,7 @@ import { withMember } from '../etcd/client/member-client.ts';
 import { ownKeys } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
-import type { Omission } from '../loss/types.ts';
+import type { Omission } from '../restore/loss/account/types.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { recordedIn } from './decide/progress.ts';

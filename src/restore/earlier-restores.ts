@@ -4,8 +4,7 @@
  * history. Pure.
  */
 import type { Catalog } from '../catalog/types.ts';
-import { WardenError } from '../errors.ts';
-import { refused } from '../restore-build/errors.ts';
+import { refused, WardenError } from '../errors.ts';
 
 export interface EarlierRestoreOptions {
   /** The ID of the cluster that this restore creates, in hex. */

@@ -1,16 +1,15 @@
 /** Decides where each member of the new cluster keeps its data. A directory that no flag names is chosen only by identity. */
 import { readdir } from 'node:fs/promises';
-import type { WardenError } from '../errors.ts';
+import { refused, type WardenError } from '../errors.ts';
 import { resolvesToThisHost } from '../etcd/cluster/address-probes.ts';
 import { hex } from '../etcd/ids.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQuery, USUAL_DATA_DIR } from '../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
-import { refused } from '../restore-build/errors.ts';
 import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
-import { DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from '../restore-build/targets.ts';
-import type { BuildTarget, NewCluster } from '../restore-build/types.ts';
+import { DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './build/targets.ts';
+import type { BuildTarget, NewCluster } from './build/types.ts';
 
 export interface LocationOptions {
   readonly purpose: RestorePurpose;

@@ -4,7 +4,7 @@ import { withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { hex } from '../etcd/ids.ts';
-import { type DataPaths, readWalIdentity } from '../local-data/data-dir.ts';
+import { type DataPaths, readWalIdentity } from '../data-dir/data-dir.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
 import { areDifferentClusters, DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
 

@@ -6,13 +6,13 @@ import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import { displayKey } from '../inspect/display/text.ts';
-import type { LossAccount } from '../loss/types.ts';
+import type { LossAccount } from './loss/account/types.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
-import { buildMembers } from '../restore-build/build.ts';
+import { buildMembers } from './build/build.ts';
 import { withFallbackHint } from './fallback-hint.ts';
-import type { PreparedRestore } from './prepare.ts';
-import type { BuildResult, NewCluster } from '../restore-build/types.ts';
+import type { PreparedRestore } from './prepare/prepare.ts';
+import type { BuildResult, NewCluster } from './build/types.ts';
 
 export interface PerformedRestore {
   readonly built: BuildResult;

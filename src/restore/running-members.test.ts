@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createServer as createTcp, type AddressInfo, type Server } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
 import { createCa } from '../../test/support/network/certificates.ts';
-import { newCluster, parseInitialCluster } from '../restore-build/identity.ts';
+import { newCluster, parseInitialCluster } from './build/identity.ts';
 import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/cluster/address-probes.ts';
 import { checkRunningMembers, findRunningMembers, evaluateRunningMembers } from './running-members.ts';
 

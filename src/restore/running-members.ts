@@ -6,7 +6,7 @@
  * server/etcdserver/api/etcdhttp/peer.go). The client endpoints are also probed, because peers may require a
  * certificate.
  */
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import {
   probeEndpoints,
@@ -18,8 +18,7 @@ import {
 } from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { command } from '../util/quote.ts';
-import { refused } from '../restore-build/errors.ts';
-import type { NewCluster } from '../restore-build/types.ts';
+import type { NewCluster } from './build/types.ts';
 
 export interface RunningOptions {
   readonly cluster: NewCluster;

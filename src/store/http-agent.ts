@@ -2,8 +2,8 @@
 import { readCertificates } from '../config/load/file-access.ts';
 import type { AzureStoreConfig, S3StoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import { proxyEnvFor } from '../net/proxy.ts';
-import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../net/ca-certificates.ts';
+import { proxyEnvFor } from '../util/net/proxy.ts';
+import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
 
 const MAX_SOCKETS = 8;
 

@@ -2,7 +2,7 @@
  * Uploads a file to an object store in parts while the file is still growing. The buffers are allocated once, so memory
  * use does not depend on the file size.
  */
-import { crashPoint } from '../runtime/crash-points.ts';
+import { crashPoint } from '../util/runtime/crash-points.ts';
 import { release } from './release-buffer.ts';
 import { withSpool, type SpoolReader } from './spool-reader.ts';
 import { partSizeFor, type Tuning } from './tuning.ts';

@@ -1,7 +1,7 @@
 /** Uses the backups of the chart with only what docs/recovery.md says to keep: on a node, and in a Job. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { KEYS_DIR } from '../../src/restore-plan/commands.ts';
-import type { RestorePlan } from '../../src/restore-plan/types.ts';
+import { KEYS_DIR } from '../../src/restore/plan/commands.ts';
+import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { bitnamiManifest } from '../support/kubernetes/statefulsets.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT } from '../support/nodes/product.ts';

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { RestorePlan } from '../../src/restore-plan/types.ts';
+import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { program } from '../../tools/programs.ts';
 import { podOf } from '../support/fake-host.ts';
 import { COMPILE_CACHE, WARDEN } from '../support/run-warden.ts';

@@ -6,7 +6,7 @@ import { contentsOf } from '../../src/kubernetes/field-records.ts';
 import { checkImages } from '../../src/member/restart/rehearsals.ts';
 import { copyFromImage } from '../../src/platform/container-images.ts';
 import { checkKubelet } from '../../src/recover/kubeadm/preflight.ts';
-import { bytesField } from '../../src/restore-build/directory/encoding.ts';
+import { bytesField } from '../../src/restore/build/directory/encoding.ts';
 
 const METHOD = '/runtime.v1.ImageService/ImageStatus';
 const [runtimeSocket = '', ownSocket = '', storedName = ''] = process.argv.slice(2);

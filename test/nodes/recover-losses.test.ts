@@ -1,7 +1,7 @@
 // @programs debian-root etcd-3.6 ip
 /** Two histories on hosts with systemd: each command says what it gives up, and its advice brings the writes back. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { LossAccount } from '../../src/loss/types.ts';
+import type { LossAccount } from '../../src/restore/loss/account/types.ts';
 import { program } from '../../tools/programs.ts';
 import type { Host } from '../support/nodes/host.ts';
 import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';

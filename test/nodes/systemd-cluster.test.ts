@@ -1,7 +1,7 @@
 // @programs debian-root etcd-3.6 ip versitygw
 /** Three hosts with a shared bucket. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { RestorePlan } from '../../src/restore-plan/types.ts';
+import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { HOME } from '../support/nodes/shell.ts';
 import { startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';

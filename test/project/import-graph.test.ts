@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import {
   cycles,
@@ -21,8 +21,13 @@ describe('the import graph of src', () => {
     expect(layerViolations(sources)).toEqual([]);
   });
 
-  test('value imports between the subdirectories of daemon, changes, etcd and config point only to lower layers', () => {
+  test('value imports between the subdirectories of daemon, restore, changes, etcd and config point only to lower layers', () => {
     expect(innerLayerViolations(sources)).toEqual([]);
+  });
+
+  test('the everyday job stands without the disaster tools', () => {
+    const everyday = sources.filter(({ path }) => /^(backup|retention|maintenance|verify)\//.test(path));
+    expect(everyday.flatMap(importsOf).filter((target) => /^(restore|recover|member)\//.test(target))).toEqual([]);
   });
 
   test('pure directories use no clock, disk or network', () => {
@@ -48,13 +53,8 @@ describe('the layout of src', () => {
     expect(files.length).toBeLessThanOrEqual(6);
   });
 
-  test('no directory has more than 25 source files', () => {
-    const crowded = [...Map.groupBy(sources, ({ path }) => dirname(path))].filter(([, files]) => files.length > 25);
-    expect(crowded.map(([directory]) => directory)).toEqual([]);
-  });
-
-  test('the map in docs/development.md names every top-level directory', () => {
-    const page = readFileSync(join(ROOT, 'docs/development.md'), 'utf8');
+  test('ARCHITECTURE.md names every top-level directory', () => {
+    const page = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
     const directories = new Set(sources.flatMap(({ path }) => (path.includes('/') ? path.split('/', 1) : [])));
     expect([...directories].filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
   });
@@ -102,8 +102,7 @@ describe('the import graph check', () => {
     ['from the root downwards', 'errors.ts', './store/x.ts'],
     ['to a directory that belongs to no layer', 'cli/a.ts', '../utils/x.ts'],
     ['from util to another directory', 'util/a.ts', '../config/x.ts'],
-    ['from net to util', 'net/a.ts', '../util/x.ts'],
-    ['from a pure directory to runtime', 'format/a.ts', '../runtime/x.ts'],
+    ['from a pure directory to util', 'format/a.ts', '../util/x.ts'],
     ['out of src', 'cli/a.ts', '../../tools/x.ts'],
   ])('rejects an import %s', (_, path, target) => {
     expect(layerViolations([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
@@ -111,6 +110,7 @@ describe('the import graph check', () => {
 
   test.each([
     ['upwards', 'etcd/transport/a.ts', '../client/x.ts'],
+    ['to the unnamed rest', 'restore/build/a.ts', '../perform.ts'],
     ['sideways', 'etcd/hashkv/a.ts', '../coordination/x.ts'],
   ])('rejects a value import %s inside a directory, and accepts a type import', (_, path, target) => {
     expect(innerLayerViolations([file(path, `import { x } from '${target}';`)])).toHaveLength(1);

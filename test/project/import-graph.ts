@@ -13,35 +13,34 @@ const LAYERS: readonly (readonly string[])[] = [
   ['daemon'],
   ['http', 'notify', 'init', 'recover'],
   ['doctor'],
-  ['backup', 'member', 'drill'],
-  ['restore', 'maintenance'],
-  ['restore-plan'],
-  ['member-data'],
-  ['restore-build'],
-  ['verify', 'writers', 'succession'],
-  ['inspect', 'platform', 'changes'],
-  ['catalog', 'etcd', 'local-data'],
-  ['retention'],
+  ['member', 'drill'],
+  ['restore'],
+  ['backup', 'maintenance'],
+  ['verify'],
+  ['inspect'],
+  ['platform', 'changes'],
+  ['catalog', 'etcd', 'data-dir'],
   ['archive'],
-  ['store'],
-  ['kubernetes'],
-  ['format', 'mvcc', 'loss'],
+  ['store', 'kubernetes', 'retention'],
+  ['format', 'mvcc'],
   ['boltdb'],
 ];
 // Every directory that is not pure may import these. They import neither each other nor any other directory.
 const COMMON = ['config', 'telemetry'];
-// Every directory that is not pure may import these too. They import only the files directly in src.
-const FOUNDATION = ['util', 'net', 'runtime'];
+// Every directory that is not pure may import this too. It imports only the files directly in src.
+const FOUNDATION = 'util';
 // Layers inside a directory, for value imports. Types and the files directly in the directory are shared by all of them.
+// `*` stands for everything that is not named, including those files.
 const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   daemon: [['once'], ['status'], ['cluster'], ['jobs']],
+  restore: [['*'], ['plan'], ['from-member'], ['build']],
   changes: [['recorder'], ['join'], ['segments']],
   etcd: [['coordination', 'hashkv'], ['kv'], ['cluster'], ['client'], ['transport']],
   config: [['load'], ['options'], ['formats']],
 };
 // Pure directories take and return bytes or plain objects, and use no clock, disk or network. A nested one imports
 // nothing from its parent directory either.
-const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'loss', 'retention', 'maintenance/planner', 'recover/decide'];
+const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'restore/loss/account', 'maintenance/planner', 'recover/decide'];
 const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util', 'hash-wasm', 'yaml', '@noble/ciphers/salsa.js']);
 // Pure directories may import these outside files, which contain only tables, types and pure functions.
 const PLAIN_FILES = new Set([
@@ -57,13 +56,12 @@ const PLAIN_FILES = new Set([
   'util/quote.ts',
   'step.ts',
   'format/claim.ts',
-  'loss/account.ts',
-  'loss/types.ts',
+  'restore/loss/account/account.ts',
+  'restore/loss/account/types.ts',
   'format/succession.ts',
   'restore/candidates/rank.ts',
   'restore/candidates/types.ts',
-  'restore-build/errors.ts',
-  'restore-plan/shell.ts',
+  'restore/plan/shell.ts',
 ]);
 /** Matches the source and data files of this project. */
 const PROJECT_FILE = /\.(?:ts|json)$/;
@@ -184,11 +182,13 @@ export function cycles(files: readonly SourceFile[]): string[] {
 export function innerLayerViolations(files: readonly SourceFile[]): string[] {
   return files.flatMap(({ path, text }) => {
     const [directory = '', from = ''] = path.split('/');
-    const innerLayerOf = (group: string): number => INNER_LAYERS[directory]?.findIndex((layer) => layer.includes(group)) ?? -1;
+    const layers = INNER_LAYERS[directory] ?? [];
+    const groupOf = (name: string): string => (layers.flat().includes(name) ? name : '*');
+    const innerLayerOf = (name: string): number => layers.findIndex((layer) => layer.includes(groupOf(name)));
     return importsOf({ path, text: text.replaceAll(TYPE_IMPORT, '') }).flatMap((target) => {
       const [targetDirectory, to = ''] = target.split('/');
       const [upper, lower] = [innerLayerOf(from), innerLayerOf(to)];
-      const isAllowed = targetDirectory !== directory || from === to || upper === -1 || lower === -1 || upper < lower;
+      const isAllowed = targetDirectory !== directory || groupOf(from) === groupOf(to) || upper === -1 || lower === -1 || upper < lower;
       return isAllowed ? [] : [`${path} imports ${target}: ${to} is not in a layer below ${from}`];
     });
   });
@@ -202,8 +202,8 @@ function violationReason(path: string, target: string): string | undefined {
   if (to === '') return pure === undefined ? undefined : `${pure} is pure`;
   if (pure !== undefined && pure !== from) return target.startsWith(`${pure}/`) ? undefined : `${pure} is pure`;
   if (from === to) return undefined;
-  if (FOUNDATION.includes(from)) return `${from} must not import any other directory`;
-  if (FOUNDATION.includes(to) && from !== '') return pure === undefined ? undefined : `${pure} is pure`;
+  if (from === FOUNDATION) return `${from} must not import any other directory`;
+  if (to === FOUNDATION && from !== '') return pure === undefined ? undefined : `${pure} is pure`;
   if (path === 'context.ts') return COMMON.includes(to) ? undefined : 'every directory imports it';
   if (from === '') return 'a file directly in src must not import from a directory';
   if (COMMON.includes(from)) return `${from} must not import any other directory`;

@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach } from 'vitest';
-import { CRC, METADATA } from '../../src/local-data/wal.ts';
-import { numberField } from '../../src/restore-build/directory/encoding.ts';
-import { recordEncoder } from '../../src/restore-build/directory/wal.ts';
+import { CRC, METADATA } from '../../src/data-dir/wal.ts';
+import { numberField } from '../../src/restore/build/directory/encoding.ts';
+import { recordEncoder } from '../../src/restore/build/directory/wal.ts';
 import { fakeNetwork } from './fake-proc.ts';
 import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 

@@ -10,7 +10,7 @@ export const ROOT = join(import.meta.dirname, '../..');
 export interface Bundle {
   /** CommonJS modules by name: the entry points, and the chunks that they load lazily. */
   readonly modules: ReadonlyMap<string, string>;
-  /** The source map of each module, keyed by file name, such as `main.js.map` (src/runtime/source-maps.ts). */
+  /** The source map of each module, keyed by file name, such as `main.js.map` (src/util/runtime/source-maps.ts). */
   readonly maps: ReadonlyMap<string, string>;
   /** The absolute paths of the bundled packages. */
   readonly packages: readonly string[];
@@ -28,7 +28,7 @@ const NAMED_EXPORTS = 'module.exports={__esModule:true,...module.exports.default
 const MODULE_URL_NAME = 'MODULE_URL';
 const MODULE_URL_BANNER = `const ${MODULE_URL_NAME}=require('node:url').pathToFileURL(__filename).href;`;
 
-/** The scripts of worker threads: see src/runtime/worker.ts. */
+/** The scripts of worker threads: see src/util/runtime/worker.ts. */
 const WORKERS = ['src/archive/hash-worker.ts', 'src/store/local/stat-worker.ts'];
 
 /** Builds the bundle for the single executable. */

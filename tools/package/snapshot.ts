@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
+import { MEMORY_FLAGS } from '../../src/util/runtime/memory-flags.ts';
 
 /**
  * Most steps of a command end before optimized code could pay for its compilation, so V8 waits longer before it

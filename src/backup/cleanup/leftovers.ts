@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { drillDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { sweepDrills } from '../../restore-build/scratch/scratch-directory.ts';
+import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import { readTemporaryBytes, sweepTemporaryFiles } from '../../store/temporary-files.ts';

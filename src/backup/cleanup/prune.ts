@@ -9,7 +9,7 @@ import { obsoleteDamagedSegments, obsoleteSegments } from '../../changes/retenti
 import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError } from '../../errors.ts';
 import { applyRetention } from '../../retention/apply.ts';
 import { expendableBackups, rulesByStore } from '../../retention/stores.ts';

@@ -7,7 +7,7 @@ import type { Catalog } from '../../catalog/types.ts';
 import { drillDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { sweepDrills } from '../../restore-build/scratch/scratch-directory.ts';
+import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { sweepTemporaryFiles } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';

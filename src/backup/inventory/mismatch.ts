@@ -1,7 +1,7 @@
 /** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. Pure. */
+import { newestAcceptedBackup } from '../../catalog/eligible.ts';
 import { dataLossOf, describeDataLoss } from '../../catalog/history/emptied.ts';
 import type { Catalog, Generation } from '../../catalog/types.ts';
-import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
 import { command } from '../../util/quote.ts';
 
 export interface Mismatch {

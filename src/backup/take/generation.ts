@@ -3,6 +3,7 @@
  * are known ({@link assignLineage}). That is not enough, because every etcd with default settings has the same IDs. So
  * {@link refineAssignment} later refines the assignment with the records of the snapshot.
  */
+import { newestAcceptedBackup } from '../../catalog/eligible.ts';
 import type { Comparison } from '../../catalog/history/fingerprints.ts';
 import { announcedRestore, detectGeneration, generationFor } from '../../catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -10,7 +11,6 @@ import { WardenError } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { newLineage, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
-import { newestAcceptedBackup } from '../../restore/choose-backup.ts';
 import { howToRecover } from '../inventory/mismatch.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 

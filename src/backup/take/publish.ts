@@ -2,7 +2,7 @@
  * Writes the manifest, which makes the backup visible. Each store gets it as soon as its own data
  * is confirmed, so that a slow store does not delay the others.
  */
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { manifestKey } from '../../format/object-keys.ts';
 import { encodeManifest } from '../../format/manifest.ts';

@@ -26,8 +26,8 @@ export async function learnSuccessions(
   const known = generationFor(catalog, clusterId)?.clusterId ?? clusterId;
   if (known === clusterId && view.strays.every((stray) => stray.clusterId === view.clusterId)) return catalog;
   const [{ assessStored }, { publishSuccessions }] = await Promise.all([
-    import('../../succession/with-catalog.ts'),
-    import('../../succession/in-stores.ts'),
+    import('../succession/with-catalog.ts'),
+    import('../succession/in-stores.ts'),
   ]);
   const { records } = await assessStored(cluster, view, catalog, context);
   const learned = withSuccessions(catalog, records);

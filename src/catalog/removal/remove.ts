@@ -1,5 +1,5 @@
 /** Removes one backup from one store. src/retention decides whether the backup may be removed. */
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { FACT_MAX_BYTES } from '../../format/facts.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../../format/object-keys.ts';

@@ -4,8 +4,8 @@ import type { Finding } from '../../doctor/types.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { type Succession, successionsAround } from '../../format/succession.ts';
-import { assessSuccession } from '../../succession/assess.ts';
-import { peekSuccessions } from '../../succession/in-stores.ts';
+import { assessSuccession } from '../../backup/succession/assess.ts';
+import { peekSuccessions } from '../../backup/succession/in-stores.ts';
 import type { Invocation } from '../command.ts';
 
 const PROBE_TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { configMapValue } from '../../../test/support/kubernetes/kubernetes.ts';
-import { Origins, originOf } from '../../writers/origin.ts';
+import { Origins, originOf } from '../../inspect/writers/origin.ts';
 import { render } from '../output/text.ts';
 import { writersResult } from './origins.ts';
 

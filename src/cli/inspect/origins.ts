@@ -1,8 +1,8 @@
 /** Formats the origin of writes for `changes --summary`. */
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import { displayPrefix } from '../../inspect/summary.ts';
-import { type Merged, mergeByKind, mergeByWriter } from '../../writers/merge-rows.ts';
-import type { Origin } from '../../writers/origin.ts';
+import { type Merged, mergeByKind, mergeByWriter } from '../../inspect/writers/merge-rows.ts';
+import type { Origin } from '../../inspect/writers/origin.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';

@@ -1,6 +1,6 @@
 /** Formats the account of the writes that a command gives up. */
-import { lossLines } from '../../loss/account.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import { lossLines } from '../../restore/loss/account/account.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { Output } from './terminal.ts';
 import { fields, render, type Text } from './text.ts';
 

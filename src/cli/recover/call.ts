@@ -1,6 +1,6 @@
 /** What the modes of `recover` share: the screen, the confirmation, and the form of the result. */
 import { ERRORS, type WardenError } from '../../errors.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';

@@ -4,7 +4,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
-import type { RestoreInputs } from '../../restore/prepare.ts';
+import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { durationOption } from '../options.ts';
 import { render, verbatim } from '../output/text.ts';

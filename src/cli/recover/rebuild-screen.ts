@@ -9,7 +9,7 @@ import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild-tex
 import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.ts';
 import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
-import { reconstructionText } from '../../member-data/reconstruction.ts';
+import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';

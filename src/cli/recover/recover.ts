@@ -1,14 +1,13 @@
 /** Implements `recover`: finds this host's member and the stores, and runs what is decided for them. */
 import { clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { ERRORS, usageError, WardenError } from '../../errors.ts';
+import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';
 import type { Command, CommandMode, NothingToDo } from '../../recover/decide/types.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
-import { refused } from '../../restore-build/errors.ts';
 import type { CommandResult } from '../command.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { firstGiven } from '../options.ts';

@@ -2,8 +2,8 @@
 import { formatDurationShort } from '../../util/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
-import { inspectDataDir } from '../../member-data/inspect.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { inspectDataDir } from '../../restore/from-member/inspect.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';

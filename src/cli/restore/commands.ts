@@ -1,7 +1,7 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
 import { withStoreDirection } from '../../doctor/advice/commands.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import type { RestoreInputs } from '../../restore/prepare.ts';
+import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { Invocation } from '../command.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';

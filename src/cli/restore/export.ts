@@ -2,14 +2,14 @@
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { type ExportResult, exportBackup, type ExportSink } from '../../backup/transfer/export.ts';
-import { exportPointInTime } from '../../backup/transfer/export-point-in-time.ts';
+import { type ExportResult, exportBackup, type ExportSink } from '../../restore/export/backup.ts';
+import { exportPointInTime } from '../../restore/export/point-in-time.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { asDataDir, isMemberDirectory } from '../../local-data/member-directory.ts';
+import { asDataDir, isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
-import { DEFAULT_REVISION_BUMP } from '../../restore-build/database/revision-bump.ts';
-import { reconstructionText } from '../../member-data/reconstruction.ts';
+import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
+import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { printNote } from '../output/terminal.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
@@ -68,7 +68,7 @@ async function exportMemberData(invocation: RestoreInvocation, reference: string
   const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([
     import('../../restore/prepare/open-member.ts'),
-    import('../../backup/transfer/export-point-in-time.ts'),
+    import('../../restore/export/point-in-time.ts'),
   ]);
   const location = {
     path: resolve(reference),

@@ -2,9 +2,9 @@
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { KEYS_DIR } from '../../restore-plan/commands.ts';
-import type { PlanInput } from '../../restore-plan/types.ts';
-import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
+import { KEYS_DIR } from '../../restore/plan/commands.ts';
+import type { PlanInput } from '../../restore/plan/types.ts';
+import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { backupsReadBy, readPortableSource } from './portable-flags.ts';
 

@@ -1,8 +1,8 @@
 /** Scripts read `source` and `preview` in every plan, also if a member's data is newer than the backups. */
 import { releaseOf } from '../../mvcc/head.ts';
 import type { DataSource } from '../../restore/candidates/types.ts';
-import type { RestorePlan } from '../../restore-plan/types.ts';
-import type { PreparedRestore } from '../../restore/prepare.ts';
+import type { RestorePlan } from '../../restore/plan/types.ts';
+import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import { nullable } from '../output/json.ts';
 
 interface MemberData {

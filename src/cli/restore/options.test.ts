@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import type { RestoreOptions } from '../../restore/prepare.ts';
+import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import { snapshotFileOf, parseRestoreOptions } from './options.ts';
 
 function parse(options: Readonly<Record<string, unknown>>, cluster?: ClusterConfig, ...args: string[]): RestoreOptions {

@@ -6,10 +6,10 @@ import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import type { SearchOptions } from '../../restore/candidates/choose.ts';
 import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
-import type { DataDirOptions, LogApplier } from '../../member-data/data-dir-source.ts';
-import { ANY_ETCD } from '../../member-data/survivor.ts';
-import type { RestoreOptions } from '../../restore/prepare.ts';
-import type { Content } from '../../restore-build/types.ts';
+import type { DataDirOptions, LogApplier } from '../../restore/from-member/data-dir-source.ts';
+import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
+import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
+import type { Content } from '../../restore/build/types.ts';
 import { choiceOption, firstGiven, flagOf, numberOption, revisionOption } from '../options.ts';
 import type { RestoreInvocation } from './flags.ts';
 

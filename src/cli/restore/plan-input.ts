@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { camelCase, flagOptions } from '../../config/options/flags.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
-import type { RestoreInputs } from '../../restore/prepare.ts';
+import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { Store } from '../../store/types.ts';
 import type { RestoreInvocation } from './flags.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
-import { planRestore } from '../../restore-plan/plan.ts';
-import type { PlanInput, RestorePlan } from '../../restore-plan/types.ts';
+import { planRestore } from '../../restore/plan/plan.ts';
+import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { render } from '../output/text.ts';
 import { planText, remainingText } from './plan-text.ts';

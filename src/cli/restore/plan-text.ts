@@ -1,7 +1,7 @@
 /** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { leftOutText } from '../../restore-plan/notes.ts';
-import type { PlanStep, RestorePlan } from '../../restore-plan/types.ts';
+import { leftOutText } from '../../restore/plan/notes.ts';
+import type { PlanStep, RestorePlan } from '../../restore/plan/types.ts';
 import { commandsText, hanging, noteText, stepsText } from '../output/steps.ts';
 import { fields, indented, render, type Text, verbatim } from '../output/text.ts';
 

@@ -6,7 +6,7 @@ import { azureEndpoint } from '../../config/formats/store-address.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import type { ClusterConfig, Secret, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
-import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
+import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import type { RestoreInvocation } from './flags.ts';
 

@@ -2,9 +2,9 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
-import { command as shellCommand } from '../../restore-plan/shell.ts';
+import { command as shellCommand } from '../../restore/plan/shell.ts';
 import type { PreviewOptions } from '../../restore/flows/preview.ts';
-import type { RestoreInputs } from '../../restore/prepare.ts';
+import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';

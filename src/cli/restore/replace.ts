@@ -1,5 +1,5 @@
 /** Decides whether a restore may move existing data aside, and prompts for it. */
-import { refused } from '../../restore-build/errors.ts';
+import { refused } from '../../errors.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { confirm } from '../output/prompt.ts';

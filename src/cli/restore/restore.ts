@@ -6,7 +6,7 @@ import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
-import type { RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
+import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';

@@ -2,11 +2,11 @@
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { reconstructionText } from '../../member-data/reconstruction.ts';
+import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
-import { GUESSED_CLIENT_URLS_WARNING } from '../../restore-plan/notes.ts';
-import type { PreparedRestore } from '../../restore/prepare.ts';
-import type { BuiltDatabase } from '../../restore-build/types.ts';
+import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
+import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
+import type { BuiltDatabase } from '../../restore/build/types.ts';
 import type { Store } from '../../store/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import { pick } from '../output/json.ts';

@@ -1,10 +1,10 @@
 /** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
+import { isEligible } from '../../catalog/eligible.ts';
 import type { JobContext } from '../../context.ts';
 import { advise, nextSteps } from '../../doctor/advice.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
 import { emptyView } from '../../doctor/unreachable-cluster.ts';
 import type { Finding } from '../../doctor/types.ts';
-import { isEligible } from '../../restore/choose-backup.ts';
 import type { Step } from '../../step.ts';
 import type { StatusFacts } from './gather.ts';
 

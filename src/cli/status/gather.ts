@@ -24,7 +24,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { type MaintenanceReport, type QuotaForecast, quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
 import { readStuckProcesses } from '../../store/local/stuck-processes.ts';
 import { withStores } from '../../store/stores.ts';
-import { assessStored } from '../../succession/with-catalog.ts';
+import { assessStored } from '../../backup/succession/with-catalog.ts';
 import { findHidden } from '../hidden-backups.ts';
 import { requireStore, resolveCluster } from '../selection.ts';
 import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.ts';

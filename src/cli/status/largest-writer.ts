@@ -1,7 +1,7 @@
 /** Reports the largest writer in `status` if the quota is at risk. */
 import { wardenCommand } from '../../doctor/rolling/command-builders.ts';
 import type { JobContext } from '../../context.ts';
-import { type LargestWriterRequest, findLargestWriter, largestWriterText, summaryArgs } from '../../writers/largest-writer.ts';
+import { type LargestWriterRequest, findLargestWriter, largestWriterText, summaryArgs } from '../../inspect/writers/largest-writer.ts';
 import { nullable } from '../output/json.ts';
 import type { Text } from '../output/text.ts';
 

@@ -11,8 +11,8 @@ import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
-import type { AssessOptions } from '../../succession/assess.ts';
-import type { SuccessionState } from '../../succession/types.ts';
+import type { AssessOptions } from '../../backup/succession/assess.ts';
+import type { SuccessionState } from '../../backup/succession/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { ClusterContext } from './context.ts';
@@ -32,7 +32,7 @@ const CONTACT_TIMEOUT_MS = 10_000;
 /** Loads the etcd client on first use, as the probe does. */
 export const assessWithClient: Assess = async (cluster, view, options, signal) => {
   const [{ assessSuccession, informSides }, { accessOf }] = await Promise.all([
-    import('../../succession/assess.ts'),
+    import('../../backup/succession/assess.ts'),
     import('../../etcd/client/access.ts'),
   ]);
   const { keyPrefix, coordinate } = cluster;

@@ -3,7 +3,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { isSea } from 'node:sea';
 import type { ProgressEvent } from '../../context.ts';
 import { ERRORS, WardenError, type ErrorCode } from '../../errors.ts';
-import { MEMORY_FLAGS } from '../../runtime/memory-flags.ts';
+import { MEMORY_FLAGS } from '../../util/runtime/memory-flags.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { CHILD_MAIN } from '../child-main-path.ts';
 import { BUILD_ID } from './build-id.ts';

@@ -212,7 +212,7 @@ export const JOBS = {
     exclusive: false,
     run: (request: ClusterRequest & { readonly records: readonly Succession[] }, context) =>
       withClusterStores(request, context, async (stores, { name }) => {
-        const { listSuccessions, publishSuccessions } = await import('../../succession/in-stores.ts');
+        const { listSuccessions, publishSuccessions } = await import('../../backup/succession/in-stores.ts');
         const outcomes = request.records.length === 0 ? [] : await publishSuccessions(stores, name, request.records, context);
         const failed = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [{ store, reason: error.message }]));
         return { records: (await listSuccessions(stores, name, context)).records, failed };

@@ -6,7 +6,7 @@ import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
-import { exists } from '../../local-data/files.ts';
+import { exists } from '../../data-dir/files.ts';
 import { CHANGES_PATH, isClusterOfPod, type SidecarPod } from '../../platform/sidecar/pod.ts';
 import { fetchText, NEW_VOLUME_MARKER } from '../../platform/sidecar/volume.ts';
 import type { Logger } from '../../telemetry/logger.ts';

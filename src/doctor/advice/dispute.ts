@@ -2,7 +2,7 @@
 import { majority } from '../../etcd/cluster/voters.ts';
 import { setupFor } from '../../platform/platform.ts';
 import { memberLocation, type Step } from '../../step.ts';
-import type { Dispute, Party, RivalVoter } from '../../succession/types.ts';
+import type { Dispute, Party, RivalVoter } from '../../backup/succession/types.ts';
 import { namesOf } from '../members/dispute.ts';
 import { restoreSteps } from './recover.ts';
 import { startCommands } from './start.ts';

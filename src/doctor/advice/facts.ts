@@ -1,7 +1,7 @@
 /** Collects the facts that advice is based on. */
+import { isEligible } from '../../catalog/eligible.ts';
 import { currentGeneration } from '../../catalog/history/generations.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
-import { isEligible } from '../../restore/choose-backup.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { policyOf } from '../../maintenance/maintain.ts';

@@ -9,7 +9,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { readRunningLoss, withStoredData } from '../../restore/loss/acceptance.ts';
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
-import { successionVerdictOf } from '../../succession/verdict.ts';
+import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';

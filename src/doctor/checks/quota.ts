@@ -40,7 +40,7 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
   const { cluster, view, stored, context } = checkContext;
-  const { findLargestWriter, largestWriterText, summaryArgs } = await import('../../writers/largest-writer.ts');
+  const { findLargestWriter, largestWriterText, summaryArgs } = await import('../../inspect/writers/largest-writer.ts');
   // Without a configuration file, the cluster name can only be taken from the backups.
   const name = context.config.file === undefined ? (await stored.read().catch(() => undefined))?.catalog.cluster : cluster.name;
   const writer = await findLargestWriter({ cluster, view, name, fromLiveKeys: live?.writer }, context);

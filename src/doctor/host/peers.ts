@@ -12,7 +12,7 @@ import type { StoredMember } from '../../mvcc/members.ts';
 import { findLocalConnection, type LocalConnection } from '../../platform/instances/connection.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { type Sighting, sightMembers } from '../../succession/sightings.ts';
+import { type Sighting, sightMembers } from '../../backup/succession/sightings.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { isExcluded } from '../members/presence.ts';

@@ -1,5 +1,5 @@
 /** Reports a cluster that may be the real one, although the endpoints have selected another. Pure. */
-import type { Dispute, Party } from '../../succession/types.ts';
+import type { Dispute, Party } from '../../backup/succession/types.ts';
 import type { Finding } from '../types.ts';
 
 export function disputeFinding(dispute: Dispute): Finding {

@@ -11,7 +11,7 @@ import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { isSameList } from '../../platform/service/settings-text.ts';
 import { valueOf } from '../../platform/settings.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import type { CommandBuilders } from '../rolling/command-builders.ts';
 import type { Finding } from '../types.ts';

@@ -2,7 +2,7 @@
 import type { Succession } from '../../format/succession.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import type { Step } from '../../step.ts';
-import type { Side } from '../../succession/types.ts';
+import type { Side } from '../../backup/succession/types.ts';
 import { command } from '../../util/quote.ts';
 import { namesOf } from './dispute.ts';
 

@@ -2,7 +2,7 @@
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { command, hostOf } from '../../restore-plan/shell.ts';
+import { command, hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { completeCommand } from '../advice/commands.ts';
 import type { CheckContext } from '../types.ts';

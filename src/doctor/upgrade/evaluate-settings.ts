@@ -1,7 +1,7 @@
 /** Evaluates what the members use today and a later release removes: settings, the v2 API and a password format. */
 import type { Member } from '../../etcd/types.ts';
 import { type Setting, variableOf } from '../../platform/settings.ts';
-import { command } from '../../restore-plan/shell.ts';
+import { command } from '../../restore/plan/shell.ts';
 import type { Finding } from '../types.ts';
 import { namesOf } from './evaluate-members.ts';
 import { releaseOf, recommendedRelease } from './releases.ts';

@@ -1,7 +1,7 @@
 /** Finds v2 data that outlasts `--enable-v2`. No API shows it, so only the files of a member on this host can. */
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { findV2Leftovers, type V2Leftovers } from '../../local-data/v2-data.ts';
+import { findV2Leftovers, type V2Leftovers } from '../../data-dir/v2-data.ts';
 import type { Step } from '../../step.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import type { LocalMembers } from '../local-members.ts';

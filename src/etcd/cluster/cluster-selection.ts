@@ -32,7 +32,7 @@ export const OTHER_CLUSTER_HINT = 'specify the endpoints of only one cluster, wi
 /**
  * Selects the cluster that a majority of the responding members belong to. Without a majority, selects the only cluster
  * that has quorum. That makes all processes agree on one lock, but does not show which cluster has the real data:
- * src/succession/dispute-verdict.ts decides that, before anything stops or replaces a member.
+ * src/backup/succession/dispute-verdict.ts decides that, before anything stops or replaces a member.
  * @param hasQuorum whether a member serves a linearizable read
  * @throws WardenError `cluster-ids-disagree`
  */

@@ -5,7 +5,7 @@
  * - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
  * - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
  * Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
- * For `<prefix>/succession` and `<prefix>/voters`, see src/succession.
+ * For `<prefix>/succession` and `<prefix>/voters`, see src/backup/succession.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';

@@ -8,7 +8,7 @@ import { checkServerIdentity, type ConnectionOptions, createSecureContext, type 
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { asError, WardenError } from '../../errors.ts';
 import { readCertificates, toUtf8 } from '../../config/load/file-access.ts';
-import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../net/ca-certificates.ts';
+import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../util/net/ca-certificates.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
 

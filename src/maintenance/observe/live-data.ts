@@ -3,8 +3,8 @@ import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
-import { largestOfLiveKeys, LEVELS } from '../../writers/largest-writer.ts';
-import { LiveKeyTally } from '../../writers/live-key-tally.ts';
+import { largestOfLiveKeys, LEVELS } from '../../inspect/writers/largest-writer.ts';
+import { LiveKeyTally } from '../../inspect/writers/live-key-tally.ts';
 import type { ClusterState } from '../planner/types.ts';
 import { PageTally } from './page-tally.ts';
 

@@ -237,7 +237,7 @@ export interface ClusterState {
         readonly largest?: readonly { readonly prefix: string; readonly keys: number; readonly bytes: number }[];
         /**
          * The client that wrote the most since the keys were created; see `LargestWriter` in
-         * src/writers/largest-writer.ts. `place` is a Kubernetes kind or a key prefix.
+         * src/inspect/writers/largest-writer.ts. `place` is a Kubernetes kind or a key prefix.
          */
         readonly writer?:
           | { readonly writer: string | undefined; readonly place: string; readonly bytes: number; readonly totalBytes: number }

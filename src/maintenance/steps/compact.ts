@@ -10,7 +10,7 @@
  * therefore compacted one at a time: each compaction is a commit on every member, and etcd allows it under NOSPACE.
  */
 import { formatBytes } from '../../util/units.ts';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { isOwnCompaction } from '../planner/compactor.ts';

@@ -3,7 +3,7 @@
  * The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
  * therefore ends only when the member has served a linearizable read, even if the call failed.
  */
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';

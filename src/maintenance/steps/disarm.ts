@@ -2,7 +2,7 @@
  * Disarms NOSPACE for each member by its ID. ID 0 would disarm all alarms, and could also remove a new CORRUPT alarm. A
  * test write then verifies that etcd accepts writes again.
  */
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';

@@ -1,5 +1,5 @@
 /** Transfers leadership before the leader is defragmented (see planner/defragmentation.ts). */
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { transferLeadership } from '../../etcd/client/leadership-transfer.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';

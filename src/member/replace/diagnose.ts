@@ -4,7 +4,7 @@ import type { FaultCode } from '../../etcd/log/faults.ts';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import type { DataState, Refusal } from '../../local-data/data-dir.ts';
+import type { DataState, Refusal } from '../../data-dir/data-dir.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { StartConfig } from './local/start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';

@@ -1,10 +1,10 @@
 /** Makes the account of a replacement: the cluster is kept, and the data of one member is moved aside. */
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import { stampOf } from '../../local-data/moved-away.ts';
-import { locateSetAside, stampIn } from '../../local-data/set-aside.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { stampOf } from '../../data-dir/moved-away.ts';
+import { locateSetAside, stampIn } from '../../data-dir/set-aside.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
 import { saveWarningsOf } from '../../restore/loss/save-command.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CLUSTER, memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/etcd/membership.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import type { DataState } from '../../local-data/data-dir.ts';
+import type { DataState } from '../../data-dir/data-dir.ts';
 import { detectPlatform } from '../../platform/platform.ts';
 import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { quorumRecoveryHint } from '../quorum-gates.ts';

@@ -8,8 +8,8 @@ import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
 import { openMaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { inspectDataDir, type DataPaths } from '../../local-data/data-dir.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import { inspectDataDir, type DataPaths } from '../../data-dir/data-dir.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { detectPlatform } from '../../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
@@ -37,7 +37,7 @@ import { plannedSteps, type PlannedStep } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceTiming, StepContext } from './step-context.ts';
 import type { ReplaceState, Symptom } from './types.ts';
-import { refuseBesideSuccessor } from '../../succession/guard.ts';
+import { refuseBesideSuccessor } from '../../backup/succession/guard.ts';
 import type { RecordedDifference } from '../../etcd/hashkv/recorded-difference.ts';
 
 export interface ReplaceRequest {

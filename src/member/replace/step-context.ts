@@ -1,6 +1,6 @@
 import type { JobContext } from '../../context.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { StartWatch } from '../../platform/service/start.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { MemberGate } from '../rules.ts';

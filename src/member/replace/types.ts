@@ -1,6 +1,6 @@
 import type { PortState } from '../../etcd/cluster/port-state.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import type { DataState } from '../../local-data/data-dir.ts';
+import type { DataState } from '../../data-dir/data-dir.ts';
 
 export interface ProcessState {
   readonly peerPort: PortState;

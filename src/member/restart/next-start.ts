@@ -1,5 +1,5 @@
 /** Gathers what the start after a restart would meet, with the edited settings. Changes nothing. */
-import { readDatabaseFacts } from '../../local-data/database-facts.ts';
+import { readDatabaseFacts } from '../../data-dir/database-facts.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { readStartFacts } from '../../platform/start/facts.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';

@@ -1,5 +1,5 @@
 /** Decides whether etcd would start and work after a restart. Pure. */
-import type { DatabaseFacts } from '../../local-data/database-facts.ts';
+import type { DatabaseFacts } from '../../data-dir/database-facts.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
 import { findValueProblem } from '../../platform/service/config-values.ts';
 import type { StartObstacle } from '../../platform/start/types.ts';

@@ -3,7 +3,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
-import { isWithin, type Mount, mountOf, readMounts } from '../../local-data/mounts.ts';
+import { isWithin, type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
 import { isErrno } from '../../store/local/errors.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { listRunningInstances } from '../instances/list.ts';

@@ -1,7 +1,7 @@
 /** Locates the etcd binary of a unit, and decides whether this process may run it. */
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
-import { readFileHead } from '../../local-data/files.ts';
+import { readFileHead } from '../../data-dir/files.ts';
 import { exists } from './files.ts';
 import type { Definition, EtcdCommand } from './types.ts';
 

@@ -2,7 +2,7 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
-import { isWithin } from '../../local-data/mounts.ts';
+import { isWithin } from '../../data-dir/mounts.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { FileView } from './types.ts';

@@ -1,6 +1,6 @@
 /** Lists the etcd instances of this host: running or stopped, in units, static pods, containers, distributions or plain processes. */
 import { hex } from '../../etcd/ids.ts';
-import { readWalIdentity } from '../../local-data/data-dir.ts';
+import { readWalIdentity } from '../../data-dir/data-dir.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { configFileOf, valueOf } from '../settings.ts';
 import { listContainers } from './containers.ts';

@@ -1,8 +1,8 @@
 /** Changes the settings of an etcd, whichever service runs it. */
 import { dirname } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { exists, findWriteObstacle, keepCopy, writeEdit } from '../../local-data/files.ts';
-import { stampOf } from '../../local-data/moved-away.ts';
+import { exists, findWriteObstacle, keepCopy, writeEdit } from '../../data-dir/files.ts';
+import { stampOf } from '../../data-dir/moved-away.ts';
 import { HELD } from '../static-pods.ts';
 import type { SettingChange } from './settings-text.ts';
 import type { EtcdService } from './types.ts';

@@ -6,7 +6,7 @@
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
-import { exists, findWriteObstacle, moveFile } from '../../local-data/files.ts';
+import { exists, findWriteObstacle, moveFile } from '../../data-dir/files.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { command } from '../../util/quote.ts';
 import { wait } from '../../util/waiting.ts';

@@ -1,8 +1,8 @@
 /** Runs etcd as a systemd unit. */
 import { rm } from 'node:fs/promises';
 import { WardenError } from '../../errors.ts';
-import { exists, findWriteObstacle, writeEdit } from '../../local-data/files.ts';
-import { isRoot } from '../../local-data/owner.ts';
+import { exists, findWriteObstacle, writeEdit } from '../../data-dir/files.ts';
+import { isRoot } from '../../data-dir/owner.ts';
 import { command } from '../../util/quote.ts';
 import { readUnit } from '../instances/units.ts';
 import { configFileOf } from '../settings.ts';

@@ -1,4 +1,4 @@
-import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Launch } from '../instances/types.ts';
 import type { FileEdit, SettingChange } from './settings-text.ts';
 

@@ -1,12 +1,12 @@
 /** What a sidecar reports about its member's volume, and how the other pods query it. */
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { hasData } from '../../local-data/data-dir.ts';
-import { exists } from '../../local-data/files.ts';
+import { hasData } from '../../data-dir/data-dir.ts';
+import { exists } from '../../data-dir/files.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
-import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../local-data/disk-room.ts';
+import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
 
 /** The response of `GET /volume`. */
 export interface VolumeReport {

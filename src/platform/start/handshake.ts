@@ -6,7 +6,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { ALLOW_PARTIAL_CHAIN } from '../../net/ca-certificates.ts';
+import { ALLOW_PARTIAL_CHAIN } from '../../util/net/ca-certificates.ts';
 import { readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { isSet, valueOf } from '../settings.ts';

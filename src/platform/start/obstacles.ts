@@ -1,7 +1,7 @@
 /** Decides what keeps etcd from starting on this host, now or after a reboot. Pure. */
 import { dirname } from 'node:path';
-import { isWithin } from '../../local-data/mounts.ts';
-import { WAL_FILE_BYTES } from '../../local-data/wal.ts';
+import { isWithin } from '../../data-dir/mounts.ts';
+import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
 import { configFileOf, isSet, type UsedSettings, valueOf, variableOf } from '../settings.ts';

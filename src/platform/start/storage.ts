@@ -1,9 +1,9 @@
 /** Reads whether etcd can write to its directories, and whether they are on the disks that the host's settings name. */
 import { lstat, stat, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { findWriteObstacle } from '../../local-data/files.ts';
-import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../local-data/mounts.ts';
-import { findExisting, resolveLinks } from '../../local-data/paths.ts';
+import { findWriteObstacle } from '../../data-dir/files.ts';
+import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../data-dir/mounts.ts';
+import { findExisting, resolveLinks } from '../../data-dir/paths.ts';
 import { exists, listNames, readText } from '../instances/files.ts';
 import type { Directories } from '../instances/types.ts';
 import { isDenied, showUnits, startsAtBoot } from './tools.ts';

@@ -1,6 +1,6 @@
 /** Runs the host's own tools, because only they know its users, ACLs and units. */
 import { execFile } from 'node:child_process';
-import { isRoot } from '../../local-data/owner.ts';
+import { isRoot } from '../../data-dir/owner.ts';
 import { architectureEnvironment } from './architecture.ts';
 import type { Account } from './types.ts';
 

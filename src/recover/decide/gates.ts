@@ -1,6 +1,6 @@
 /** Decides, from a new observation, whether a step may stop or start a member. A confirmation can be hours old by then. */
 import { supersededBy } from '../../format/succession.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf } from './members.ts';
 import { hasChangedHost, hasNamedSource } from './progress.ts';

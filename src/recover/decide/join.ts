@@ -1,6 +1,6 @@
 /** Decides `recover --join`. */
 import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { majorityOf, ownClusterOf } from './members.ts';
 import { effectiveRunOf, isHalfway, unfinishedRefusal } from './progress.ts';

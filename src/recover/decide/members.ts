@@ -1,7 +1,6 @@
 /** The rules about single members: which of them could form a quorum, and which the operator has declared off. */
-import { usageError, type WardenError } from '../../errors.ts';
-import { refused } from '../../restore-build/errors.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { refused, usageError, type WardenError } from '../../errors.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';

@@ -1,6 +1,6 @@
 /** Finds the clusters that have taken the place of the old one, or are about to. Another would be a second writable cluster. */
 import { type Succession, successionsAround, supersededBy } from '../../format/succession.ts';
-import { hostOf } from '../../restore-plan/shell.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';

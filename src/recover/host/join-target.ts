@@ -1,8 +1,8 @@
 /** Compares this host with the member after `--join`. Old members that still run say nothing about the recovered cluster. */
+import { refused } from '../../errors.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import { findJoinObstacle, findOlderBinary } from '../../member/join-check.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { accessAt, type RecoverContext } from '../context.ts';
 import type { JoinJournal } from '../journal.ts';

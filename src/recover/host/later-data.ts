@@ -1,6 +1,6 @@
 /** Between two runs, an operator may have started the new member, or restored other data. A journal does not show that. */
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
-import { hasData } from '../../local-data/data-dir.ts';
+import { hasData } from '../../data-dir/data-dir.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { readIdentity } from '../../platform/instances/list.ts';

@@ -4,7 +4,7 @@ import { isHttp, votersInSettings } from '../../doctor/host/addresses.ts';
 import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { isServing } from '../../platform/service/start.ts';
-import { sightMembers } from '../../succession/sightings.ts';
+import { sightMembers } from '../../backup/succession/sightings.ts';
 import { withHostOf } from './local-member.ts';
 
 /**

@@ -2,14 +2,14 @@
 import { mkdir, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
-import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
-import { exists, readFileHead } from '../../local-data/files.ts';
-import { isWithin } from '../../local-data/mounts.ts';
-import { resolveLinks } from '../../local-data/paths.ts';
-import { Renames } from '../../local-data/renames.ts';
-import { listNames, listSetAside, locateSetAside } from '../../local-data/set-aside.ts';
-import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
-import { BLOCKER } from '../../restore-build/directory/location.ts';
+import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { exists, readFileHead } from '../../data-dir/files.ts';
+import { isWithin } from '../../data-dir/mounts.ts';
+import { resolveLinks } from '../../data-dir/paths.ts';
+import { Renames } from '../../data-dir/renames.ts';
+import { listNames, listSetAside, locateSetAside } from '../../data-dir/set-aside.ts';
+import { identityIn, WAL_HEAD_BYTES } from '../../data-dir/wal.ts';
+import { BLOCKER } from '../../restore/build/directory/location.ts';
 
 const ROLLED_BACK = '.rolled-back-';
 

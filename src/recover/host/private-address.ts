@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
-import { writeEdit } from '../../local-data/files.ts';
+import { writeEdit } from '../../data-dir/files.ts';
 import { valueOf } from '../../platform/settings.ts';
 import { accessAt, type MemberAccess, type RecoverContext } from '../context.ts';
 import { type Journal, saveJournal } from '../journal.ts';

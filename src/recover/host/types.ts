@@ -1,4 +1,4 @@
-import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
 
 /** The member of this host, as it was before a recovery changed anything. It goes into the journal. */

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { realpath } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { asError } from '../../errors.ts';
-import { writeEdit } from '../../local-data/files.ts';
+import { writeEdit } from '../../data-dir/files.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { locateManifest, startPods, stopControlPlane } from '../../platform/service/static-pods.ts';

@@ -1,8 +1,8 @@
 /** Finds the addresses of the old control plane, and chooses that of the new one. */
 import { BlockList, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { refused } from '../../errors.ts';
 import { manifestOf } from '../../platform/static-pods.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { DEFAULT_PORT } from './api-server.ts';
 import { endpointUrlOf, hostOf } from './client.ts';
 import { describeApiServer, type FileSet, generatedText, textIn } from './file-sets.ts';

@@ -1,11 +1,10 @@
 /** Chooses the encryption configuration, the CAs and the service account key that fit the data to recover. */
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { ControlPlaneFiles } from '../../backup/kubernetes/control-plane.ts';
-import { asError } from '../../errors.ts';
+import { asError, refused } from '../../errors.ts';
 import { sharesCa } from '../../kubernetes/control-plane-files.ts';
 import { parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';

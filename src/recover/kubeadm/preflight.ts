@@ -1,9 +1,9 @@
 /** Checks that the kubelet could start static pods, and pulls their missing images. */
 import type { JobContext } from '../../context.ts';
+import { refused } from '../../errors.ts';
 import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { kubeletObstacles } from '../../platform/start/obstacles.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { describePod } from './manifests.ts';
 
 type Context = Pick<JobContext, 'signal' | 'progress'>;

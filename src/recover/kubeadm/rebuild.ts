@@ -2,12 +2,12 @@
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { basename, dirname } from 'node:path';
+import { refused } from '../../errors.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { parseYaml } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { advertisedIn, chooseAddress, describeOldNetwork, obsoleteUrlOf, refuseOtherFamily } from './addresses.ts';
 import { KUBERNETES_DIRECTORY, urlOf } from './client.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';

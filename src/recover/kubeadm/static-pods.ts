@@ -1,9 +1,9 @@
 /** Plans the static pods of a new control plane: their manifests, and the files that they read. */
 import { join } from 'node:path';
-import { isWithin } from '../../local-data/mounts.ts';
+import { isWithin } from '../../data-dir/mounts.ts';
+import { refused } from '../../errors.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { manifestOf, MANIFESTS } from '../../platform/static-pods.ts';
-import { refused } from '../../restore-build/errors.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';
 import {
   describeApiServer,

@@ -2,13 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import type { JobContext } from '../../context.ts';
-import { asError, usageError, WardenError } from '../../errors.ts';
+import { asError, refused, usageError, WardenError } from '../../errors.ts';
 import { Kubectl, type Permission } from '../../platform/statefulset/kubectl.ts';
 import { fetchCpuShare, fetchNeighbors, fetchWorkload, type WorkloadReference } from '../../platform/statefulset/workload.ts';
-import { refused } from '../../restore-build/errors.ts';
-import { NODE } from '../../restore-plan/statefulset/jobs.ts';
-import type { WardenContainer } from '../../restore-plan/statefulset/types.ts';
-import { findWardenContainer, flagValuesOf } from '../../restore-plan/statefulset/warden-container.ts';
+import { NODE } from '../../restore/plan/statefulset/jobs.ts';
+import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';
+import { findWardenContainer, flagValuesOf } from '../../restore/plan/statefulset/warden-container.ts';
 import { UnfitImage, waitUntilRunning, withinQuota } from '../statefulset/helper-pod.ts';
 import { requirePermissions } from '../statefulset/permissions.ts';
 import { LIFETIME_MS, type ListingParts, listingPodOf, storeFlagsOf } from './pod.ts';

@@ -4,10 +4,10 @@ import { isObject, listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../platform/sidecar/pod.ts';
 import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/resources.ts';
-import { CHANGE_LOG_SPOOL_PATH, IDENTITY, JOB_LABEL } from '../../restore-plan/statefulset/job-manifest.ts';
-import { NODE } from '../../restore-plan/statefulset/jobs.ts';
-import type { WardenContainer } from '../../restore-plan/statefulset/types.ts';
-import { flagValuesOf } from '../../restore-plan/statefulset/warden-container.ts';
+import { CHANGE_LOG_SPOOL_PATH, IDENTITY, JOB_LABEL } from '../../restore/plan/statefulset/job-manifest.ts';
+import { NODE } from '../../restore/plan/statefulset/jobs.ts';
+import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';
+import { flagValuesOf } from '../../restore/plan/statefulset/warden-container.ts';
 
 /** The pod of a command that was killed exits after this time. */
 export const LIFETIME_MS = 15 * 60_000;

@@ -1,9 +1,8 @@
 /** Finds the member of this host, how to connect to it, and what an earlier run has left. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../control-plane.ts';
 import { hasStoppedHost, isUnfinished } from '../decide/progress.ts';
 import type { HostFacts } from '../decide/types.ts';

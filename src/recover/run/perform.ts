@@ -1,6 +1,6 @@
 /** Runs the confirmed steps on this host, and keeps its journal. */
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import type { RecoverContext } from '../context.ts';

@@ -1,9 +1,8 @@
 /** Prepares and runs a rebuild on this host, or the rest of one. */
-import { asError } from '../../errors.ts';
-import { accountOf } from '../../loss/account.ts';
-import type { LossAccount, Omission } from '../../loss/types.ts';
+import { asError, refused } from '../../errors.ts';
+import { accountOf } from '../../restore/loss/account/account.ts';
+import type { LossAccount, Omission } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { findLaterObstacles, type Proposal } from '../assess.ts';
 import type { RecoverContext } from '../context.ts';
 import { saveControlPlane, withControlPlane } from '../control-plane.ts';

@@ -1,7 +1,7 @@
 /** The one runner of hosts and pods: runs the steps that a journal has not recorded yet, and records each. */
 import type { JobContext } from '../../context.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../../member/procedure.ts';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import type { RecoverContext } from '../context.ts';
 import { WAITING_STEP } from '../decide/progress.ts';
 import type { RunProgress } from '../decide/types.ts';

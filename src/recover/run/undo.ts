@@ -1,7 +1,7 @@
 /** Prepares and runs `recover --undo` on this host. */
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import { accountOf } from '../../loss/account.ts';
-import type { LossAccount, OtherHistory } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { accountOf } from '../../restore/loss/account/account.ts';
+import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { compareCopies, readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, endingAt, readDiskCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';

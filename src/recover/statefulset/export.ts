@@ -1,9 +1,8 @@
 /** Saves data that was moved aside on a PVC as a snapshot on this host. The etcd pods keep running. */
-import { createExportFile } from '../../backup/transfer/export-file.ts';
-import { usageError } from '../../errors.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { GivenUp, LossAccount } from '../../loss/types.ts';
-import { refused } from '../../restore-build/errors.ts';
+import { createExportFile } from '../../restore/export/file.ts';
+import { refused, usageError } from '../../errors.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { GivenUp, LossAccount } from '../../restore/loss/account/types.ts';
 import { isOnReadableDisk } from '../decide/pods/loss.ts';
 import { isNamed } from '../decide/pods/recover.ts';
 import type { PodJournal } from './journal.ts';

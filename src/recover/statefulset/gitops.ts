@@ -4,7 +4,7 @@ import { objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject, Unchecked } from '../../kubernetes/objects.ts';
 import { Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore-plan/statefulset/gitops.ts';
+import { argoOf, FLUX_MANAGER, type GitOps, gitOpsOf, SKIP_RECONCILE } from '../../restore/plan/statefulset/gitops.ts';
 import { wait } from '../../util/waiting.ts';
 
 /** The fields that we read from the custom resources of Flux (`spec`) and Argo CD (`status`). */

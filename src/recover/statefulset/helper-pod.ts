@@ -1,9 +1,8 @@
 /** Creates one helper pod, and waits until it runs. */
-import { asError, WardenError } from '../../errors.ts';
+import { asError, refused, WardenError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ContainerStatus, Event, Pod } from '../../kubernetes/objects.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { type HelperInput, helperManifestOf, type HelperParts } from './helper-manifest.ts';
 import { conditionOf, findStartError } from './pod-state.ts';
 import { poll } from './pods.ts';

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type DataPaths, hasData } from '../../local-data/data-dir.ts';
+import { type DataPaths, hasData } from '../../data-dir/data-dir.ts';
 import { holdVolume, isHeld, releaseVolume } from './hold.ts';
 
 const HOLDS = {

@@ -7,11 +7,11 @@
  */
 import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { canRename, type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
-import { exists, moveFile } from '../../local-data/files.ts';
-import { databaseOf, HOLD_TARGET, isHoldLink } from '../../local-data/hold-link.ts';
-import { stampOf } from '../../local-data/moved-away.ts';
-import { Renames } from '../../local-data/renames.ts';
+import { canRename, type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { exists, moveFile } from '../../data-dir/files.ts';
+import { databaseOf, HOLD_TARGET, isHoldLink } from '../../data-dir/hold-link.ts';
+import { stampOf } from '../../data-dir/moved-away.ts';
+import { Renames } from '../../data-dir/renames.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 
 export async function isHeld(paths: DataPaths): Promise<boolean> {

@@ -1,8 +1,8 @@
 /** Lists the files that an installation needs in order to run on another host with Node. */
 import { readdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { exists } from '../../local-data/files.ts';
-import { refused } from '../../restore-build/errors.ts';
+import { exists } from '../../data-dir/files.ts';
+import { refused } from '../../errors.ts';
 
 /** Types, tests, source maps, documents, and the builds for bundlers and browsers. */
 const NEVER_LOADED = /\.(?:d\.[cm]?ts|test\.ts|map|md)$|^(?:dist-types|react-native)$/;

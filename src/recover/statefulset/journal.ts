@@ -10,7 +10,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap } from '../../kubernetes/objects.ts';
 import type { Json } from '../../kubernetes/types.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { omissionsOf } from '../../restore/loss/source.ts';
 import { wait } from '../../util/waiting.ts';

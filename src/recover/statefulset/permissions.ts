@@ -1,7 +1,7 @@
 /** Checks the operator's permissions before anything changes. */
+import { refused } from '../../errors.ts';
 import type { Kubectl, Permission } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { needsNewPvc } from '../decide/pods/volumes.ts';
 import type { ExaminedPod } from './pod-state.ts';
 import { claimsOf } from './pods.ts';

@@ -1,7 +1,6 @@
 /** Gathers the facts that the decision requests about a StatefulSet, until it has a plan. Changes nothing but helper pods. */
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { decide } from '../decide/decide.ts';
 import { isDeclared } from '../decide/members.ts';
 import { asOldMember } from '../decide/pods/declarations.ts';

@@ -6,7 +6,7 @@ import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ContainerStatus, KubernetesObject, Node, PersistentVolumeClaim, Pod } from '../../kubernetes/objects.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import type { PodMember } from '../../restore-plan/statefulset/types.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import type { PodFacts, Volume } from '../decide/pods/types.ts';
 import type { GatheredFacts } from '../decide/types.ts';
 

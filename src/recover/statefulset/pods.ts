@@ -1,11 +1,10 @@
 /** Stops and starts the pods of a StatefulSet, and gives members new PVCs. Every call can be repeated. */
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { isObject, listOf, textOf } from '../../kubernetes/json.ts';
 import type { PersistentVolumeClaim, Pod, StatefulSet } from '../../kubernetes/objects.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
-import { refused } from '../../restore-build/errors.ts';
-import type { PodMember } from '../../restore-plan/statefulset/types.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 

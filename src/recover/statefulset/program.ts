@@ -9,9 +9,8 @@ import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { refused } from '../../restore-build/errors.ts';
 import { UnfitImage } from './helper-pod.ts';
 import { listInstalledFiles } from './installation.ts';
 

@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
 import type { ProgressEvent } from '../../context.ts';
 import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { version } from '../../version.ts';
 import { Refusal, type Rule } from '../decide/refusal.ts';
 

@@ -1,7 +1,7 @@
 /** Replaces the member of one pod, in a cluster that has a quorum. As on a host, the cluster keeps the progress. */
 import { errorDetails, WardenError } from '../../errors.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { isOnReadableDisk } from '../decide/pods/loss.ts';
 import { needsNewPvc } from '../decide/pods/volumes.ts';

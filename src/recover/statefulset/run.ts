@@ -1,8 +1,8 @@
 /** Prepares a rebuild, a resume or an undo for its screen, and runs it once it is confirmed. */
 import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
-import { stampOf } from '../../local-data/moved-away.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import { stampOf } from '../../data-dir/moved-away.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { reopened } from '../decide/pods/journal.ts';
 import { rebuildOrder, RELEASE_ORDER, undoOrder } from '../decide/pods/order.ts';

@@ -1,14 +1,13 @@
 /** Opens a StatefulSet for `recover`: checks it and the permissions, takes the lock, and cleans up afterwards. */
 import type { JobContext } from '../../context.ts';
-import { asError } from '../../errors.ts';
+import { asError, refused } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { type EtcdStatefulSet, findEtcd } from '../../platform/statefulset/read.ts';
 import { fetchNeighbors, fetchWorkload } from '../../platform/statefulset/workload.ts';
-import { refused } from '../../restore-build/errors.ts';
-import type { PodMember, WardenContainer } from '../../restore-plan/statefulset/types.ts';
-import { findWardenContainer } from '../../restore-plan/statefulset/warden-container.ts';
+import type { PodMember, WardenContainer } from '../../restore/plan/statefulset/types.ts';
+import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
 import { command } from '../../util/quote.ts';
 import { lostOf } from '../decide/pods/declarations.ts';
 import type { SetCommand, SetShape } from '../decide/pods/types.ts';

@@ -2,7 +2,7 @@
 import { WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { Pod } from '../../kubernetes/objects.ts';
-import type { PodMember } from '../../restore-plan/statefulset/types.ts';
+import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { conditionOf, containerOf, findStartError, readLastExit } from './pod-state.ts';
 import { listPods, poll } from './pods.ts';

@@ -1,7 +1,7 @@
 /** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/order.ts` orders them. */
 import { WardenError } from '../../errors.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { yieldsToQuorum } from '../decide/gates.ts';
 import type { RebuildStepName, UndoStepName } from '../decide/pods/order.ts';

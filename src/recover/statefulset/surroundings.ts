@@ -1,9 +1,9 @@
 /** In a helper pod: finds other recoveries of the same cluster, and announces this one to them. */
 import { type Claim, CLAIM_SCHEMA } from '../../format/claim.ts';
 import { mergeSuccessions } from '../../format/succession.ts';
-import type { OtherHistory } from '../../loss/types.ts';
+import type { OtherHistory } from '../../restore/loss/account/types.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
-import { listClaims, listRecoveries, publishClaim } from '../../succession/claims.ts';
+import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/claims.ts';
 import { wait } from '../../util/waiting.ts';
 import { findRivalAtStart } from '../decide/pods/rivals.ts';
 import type { Surroundings } from '../decide/pods/types.ts';

@@ -1,7 +1,7 @@
 /** What a task in a helper pod knows: its member, the stores, and the operator's flags. */
 import { accessOf } from '../../etcd/client/access.ts';
-import { hasData } from '../../local-data/data-dir.ts';
-import { exists } from '../../local-data/files.ts';
+import { hasData } from '../../data-dir/data-dir.ts';
+import { exists } from '../../data-dir/files.ts';
 import { readIdentity } from '../../platform/instances/list.ts';
 import type { Proposal } from '../assess.ts';
 import type { RecoverContext } from '../context.ts';

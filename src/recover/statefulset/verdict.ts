@@ -4,7 +4,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { probePort } from '../../etcd/cluster/port-state.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { Succession } from '../../format/succession.ts';
-import type { Evidence, LossAccount, OtherHistory } from '../../loss/types.ts';
+import type { Evidence, LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { stopIfRefused } from '../../member/rules.ts';

@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';
-import type { DataDirOptions, LogApplier } from '../../member-data/data-dir-source.ts';
-import type { RestoreInputs, RestoreOptions } from '../prepare.ts';
-import { patternOf } from '../../restore-build/targets.ts';
+import type { DataDirOptions, LogApplier } from '../from-member/data-dir-source.ts';
+import type { RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
+import { patternOf } from '../build/targets.ts';
 import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';

@@ -1,18 +1,18 @@
 /** Collects the candidates from which lost data could be recovered. This module only reads. */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { isEligible } from '../../catalog/eligible.ts';
 import { isImported, type Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { findProcessUsing } from '../../local-data/in-use.ts';
+import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { newerSchema } from '../../mvcc/schema.ts';
-import { isEligible } from '../choose-backup.ts';
-import { type DataDirectory, lastPoint, inspectDataDir } from '../../member-data/inspect.ts';
+import { type DataDirectory, lastPoint, inspectDataDir } from '../from-member/inspect.ts';
 import { newerRestorePoints } from '../preview/newer-restore-points.ts';
-import { PLACEHOLDER } from '../../restore-build/targets.ts';
+import { PLACEHOLDER } from '../build/targets.ts';
 import { isBeforeFirstElection } from './rank.ts';
 import type { DataSource, DiskLocation } from './types.ts';
 

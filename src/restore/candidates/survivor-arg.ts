@@ -1,7 +1,7 @@
 /** Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`. */
 import { hostname } from 'node:os';
 import { WardenError } from '../../errors.ts';
-import { refuseControlCharacters } from '../../restore-build/errors.ts';
+import { refuseControlCharacters } from '../build/control-characters.ts';
 import type { DataSource } from './types.ts';
 
 const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'uncommitted', 'time'] as const;

@@ -3,7 +3,7 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { scanDirectory } from '../../inspect/scan.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
-import type { SourceContext } from '../../restore-build/snapshot-source.ts';
+import type { SourceContext } from '../build/snapshot-source.ts';
 import { buildRecoveryPoint, isEncrypted, type RecoveryPointInputs } from './database.ts';
 import type { RecoveryPoint } from './types.ts';
 import { backupAt } from './point-in-time-source.ts';

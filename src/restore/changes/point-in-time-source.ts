@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { createSweeper } from '../../archive/free-memory.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { release } from '../../store/release-buffer.ts';
-import type { SourceContext } from '../../restore-build/snapshot-source.ts';
-import type { RestoreSource } from '../../restore-build/types.ts';
+import type { SourceContext } from '../build/snapshot-source.ts';
+import type { RestoreSource } from '../build/types.ts';
 import {
   buildRecoveryPoint,
   buildRecoveryPointInto,

@@ -1,9 +1,9 @@
 /** Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure. */
+import { isEligible } from '../../catalog/eligible.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { continuedRanges, findRestorePath } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
-import { isEligible } from '../choose-backup.ts';
 import type { RecoveryPoint } from './types.ts';
 import { recoveryPointOf } from './recovery-point.ts';
 

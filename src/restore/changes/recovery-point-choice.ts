@@ -1,4 +1,5 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
+import { isEligible } from '../../catalog/eligible.ts';
 import { findBackup, periodOf } from '../../catalog/find.ts';
 import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
 import {
@@ -17,8 +18,8 @@ import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../c
 import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
-import type { LeftOut } from '../../restore-plan/types.ts';
+import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice } from '../choose-backup.ts';
+import type { LeftOut } from '../plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
 import { recoveryPointOf } from './recovery-point.ts';

@@ -11,7 +11,7 @@ import { fetchMemberHash } from '../../etcd/hashkv/member-hash.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { RestoreContext } from '../../restore-build/types.ts';
+import type { RestoreContext } from '../build/types.ts';
 import { readExpirations } from './expired-keys.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
 import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } from './probe.ts';

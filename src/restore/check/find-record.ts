@@ -5,7 +5,7 @@ import { hex } from '../../etcd/ids.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { RestoreContext } from '../../restore-build/types.ts';
+import type { RestoreContext } from '../build/types.ts';
 import { throwIfPermanent } from './probe.ts';
 
 const POLL_INTERVAL_MS = 500;

@@ -1,7 +1,7 @@
 /** Finds the restore record of a data directory. */
 import { realpath, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { RECORD_SUFFIX } from '../../restore-build/directory/location.ts';
+import { RECORD_SUFFIX } from '../build/directory/location.ts';
 
 /**
  * A restore resolves symlinks, and writes the record inside the data directory if the parent directory is read-only.

@@ -3,7 +3,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import type { RunningMembers } from '../running-members.ts';
-import { command } from '../../restore-plan/shell.ts';
+import { command } from '../plan/shell.ts';
 
 export interface MemberPresence {
   readonly planned: readonly (ListedVoter & { readonly here: boolean })[];

@@ -1,10 +1,10 @@
 /** Explains a `--replace` that leaves etcd's data alone. Scripts rely on the default NAME.etcd, so the restore still writes there. */
 import { isSameFile } from '../../platform/instances/files.ts';
-import { newCluster } from '../../restore-build/identity.ts';
-import { contentArgs, restoreArgv } from '../../restore-plan/commands.ts';
-import type { PlanInput } from '../../restore-plan/types.ts';
+import { newCluster } from '../build/identity.ts';
+import { contentArgs, restoreArgv } from '../plan/commands.ts';
+import type { PlanInput } from '../plan/types.ts';
 import { command } from '../../util/quote.ts';
-import type { PreparedRestore, RestoreOptions } from '../prepare.ts';
+import type { PreparedRestore, RestoreOptions } from '../prepare/prepare.ts';
 import type { OldData } from './old-data.ts';
 
 export interface NotReplaced {

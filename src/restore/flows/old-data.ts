@@ -1,9 +1,9 @@
 /** Finds the data on this host that a restore would move aside. */
 import { hex } from '../../etcd/ids.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import { resolveLocation } from '../../restore-build/directory/location.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { resolveLocation } from '../build/directory/location.ts';
 import { type Doubt, findDoubt, lineageOf } from '../old-data.ts';
-import type { PreparedRestore, RestoreInputs } from '../prepare.ts';
+import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 
 export interface OldData {
   /** The directories on this host whose data the restore moves aside. */

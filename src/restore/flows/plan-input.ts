@@ -3,9 +3,9 @@ import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
-import type { PlanInput, PlanSource, PlanStore } from '../../restore-plan/types.ts';
+import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
 import type { Store } from '../../store/types.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 
 /** The flags that the commands in a plan repeat. */
 export interface PlanFlags {

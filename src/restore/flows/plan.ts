@@ -1,17 +1,17 @@
 /** Plans a restore for all hosts. Nothing is changed. */
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
-import type { DataDirOptions } from '../../member-data/data-dir-source.ts';
-import type { Survivor } from '../../member-data/survivor.ts';
+import { refused } from '../../errors.ts';
+import type { DataDirOptions } from '../from-member/data-dir-source.ts';
+import type { Survivor } from '../from-member/survivor.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
-import { refused } from '../../restore-build/errors.ts';
-import { type PlannedSurvivor, withSurvivor } from '../../restore-plan/survivor.ts';
+import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
-import { planRestore } from '../../restore-plan/plan.ts';
-import type { PlanInput, RestorePlan } from '../../restore-plan/types.ts';
-import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import { planRestore } from '../plan/plan.ts';
+import type { PlanInput, RestorePlan } from '../plan/types.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview } from '../preview/preview.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';

@@ -1,6 +1,6 @@
 /** Shows what a restore would undo. Nothing is changed. */
 import type { JobContext } from '../../context.ts';
-import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview, PreviewInputs } from '../preview/preview.ts';
 
 export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;

@@ -1,12 +1,12 @@
 /** Builds the data directories of the members on this host. */
 import type { JobContext } from '../../context.ts';
-import type { LossAccount } from '../../loss/types.ts';
+import type { LossAccount } from '../loss/account/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
-import { leaseWarningsOf } from '../../restore-plan/lease-warning.ts';
+import { leaseWarningsOf } from '../plan/lease-warning.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
-import type { RestorePlan } from '../../restore-plan/types.ts';
-import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import type { RestorePlan } from '../plan/types.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { findNotReplaced, type NotReplaced } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';

@@ -4,9 +4,9 @@ import { asError } from '../../errors.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import { asDataDir } from '../../local-data/member-directory.ts';
-import type { History } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { asDataDir } from '../../data-dir/member-directory.ts';
+import type { History } from './account/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { DataCopy } from './types.ts';
 
@@ -36,7 +36,7 @@ export async function readDiskCopy({ dataDir, walDir }: DataPaths, signal: Abort
   try {
     return await asDataDir(dataDir, async (path) => {
       // `status` compares no disk, and would load these modules in vain.
-      const { inspectDataDir, lastPoint } = await import('../../member-data/inspect.ts');
+      const { inspectDataDir, lastPoint } = await import('../from-member/inspect.ts');
       const disk = await inspectDataDir(path, walDir, signal);
       if (disk.database === undefined) return unreadableCopy('disk', dataDir, 'it has no database');
       const end = {

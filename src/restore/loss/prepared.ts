@@ -1,9 +1,9 @@
 /** Makes the account of a restore that replaces existing data. */
 import { resolve } from 'node:path';
 import type { JobContext } from '../../context.ts';
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { LossAccount, Omission } from '../../loss/types.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { LossAccount, Omission } from './account/types.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { readAccount } from './compare.ts';
 import { readDiskCopy } from './copies.ts';
 import { type FixedSource, isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from './source.ts';

@@ -1,7 +1,7 @@
 /** The command that saves the writes which only moved data has. */
-import type { DataPaths } from '../../local-data/data-dir.ts';
-import { locateSetAside } from '../../local-data/set-aside.ts';
-import type { GivenUp, LossAccount } from '../../loss/types.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { locateSetAside } from '../../data-dir/set-aside.ts';
+import type { GivenUp, LossAccount } from './account/types.ts';
 import { command } from '../../util/quote.ts';
 
 /** @param keptData completes "writes that ... lacks" */

@@ -1,7 +1,7 @@
 /** Describes the source of a restore or a recovery as the history that is kept. */
-import type { Omission } from '../../loss/types.ts';
+import type { Omission } from './account/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { lossSentences, type Reconstruction } from '../../member-data/reconstruction.ts';
+import { lossSentences, type Reconstruction } from '../from-member/reconstruction.ts';
 import { endingAt, readDiskCopy, unreadableCopy, withHistory } from './copies.ts';
 import { readStoredCopy, type StoredData } from './stored.ts';
 import type { DataCopy } from './types.ts';

@@ -4,9 +4,9 @@ import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
 import { holdsHistory } from '../../changes/newest-point.ts';
 import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
-import { openGenerationsOf } from '../../loss/generations.ts';
+import { openGenerationsOf } from './account/generations.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import type { RestoreInputs } from '../prepare.ts';
+import type { RestoreInputs } from '../prepare/prepare.ts';
 import { unreadableCopy } from './copies.ts';
 import type { DataCopy } from './types.ts';
 

@@ -1,5 +1,5 @@
 import type { ClusterAccess } from '../../etcd/types.ts';
-import type { OtherHistory } from '../../loss/types.ts';
+import type { OtherHistory } from './account/types.ts';
 
 /** Where the records of a history can be read. */
 export type Records =

@@ -1,13 +1,12 @@
 /** Checks a restore against the running members, the disks and earlier restores. Collects all refusals, to report them together. */
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
-import { chooseBuilder } from '../../restore-build/builder/choose.ts';
-import { isConfirmed } from '../../restore-build/confirmation.ts';
-import { checkTargets } from '../../restore-build/directory/check.ts';
-import { refused } from '../../restore-build/errors.ts';
-import type { BuilderChoice, BuildRequest } from '../../restore-build/types.ts';
+import { chooseBuilder } from '../build/builder/choose.ts';
+import { isConfirmed } from '../build/confirmation.ts';
+import { checkTargets } from '../build/directory/check.ts';
+import type { BuilderChoice, BuildRequest } from '../build/types.ts';
 import { findEarlierRestore } from '../earlier-restores.ts';
 import { planTargets } from '../locate.ts';
 import { checkRunningMembers, type RunningCheck } from '../running-members.ts';

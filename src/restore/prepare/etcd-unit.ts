@@ -1,11 +1,11 @@
 /** Reads what the systemd unit that will start etcd needs from the restored directories. */
 import { dirname } from 'node:path';
-import { isWithin } from '../../local-data/mounts.ts';
-import { isRoot, type Owner } from '../../local-data/owner.ts';
+import { isWithin } from '../../data-dir/mounts.ts';
+import { isRoot, type Owner } from '../../data-dir/owner.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { isDenied } from '../../platform/start/tools.ts';
 import { readUnitFacts } from '../../platform/start/unit.ts';
-import type { BuildTarget } from '../../restore-build/types.ts';
+import type { BuildTarget } from '../build/types.ts';
 
 interface UnitNeeds {
   /** Undefined if the unit runs as root. */

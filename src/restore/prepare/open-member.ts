@@ -1,12 +1,13 @@
 /** Opens a member's data, and offers the stored backups as bases for its raft log. */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { isEligible } from '../../catalog/eligible.ts';
 import type { JobContext } from '../../context.ts';
-import { type NewestWrites, readNewestWrites } from '../../member-data/continuity.ts';
-import { type BaseBackup, type DataDirOptions, type DataDirSource, openDataDirSource } from '../../member-data/data-dir-source.ts';
-import { openMemberData, type StoredBase, type WithBases } from '../../member-data/member-data.ts';
-import { refused, usageError } from '../../restore-build/errors.ts';
-import { sourceOfBackup } from '../../restore-build/snapshot-source.ts';
-import { chooseBackup, isEligible } from '../choose-backup.ts';
+import { refused, usageError } from '../../errors.ts';
+import { type NewestWrites, readNewestWrites } from '../from-member/continuity.ts';
+import { type BaseBackup, type DataDirOptions, type DataDirSource, openDataDirSource } from '../from-member/data-dir-source.ts';
+import { openMemberData, type StoredBase, type WithBases } from '../from-member/member-data.ts';
+import { sourceOfBackup } from '../build/snapshot-source.ts';
+import { chooseBackup } from '../choose-backup.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { BackupInputs, RestoreInputs } from './types.ts';
 

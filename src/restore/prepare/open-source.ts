@@ -1,11 +1,11 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
-import type { Survivor } from '../../member-data/survivor.ts';
+import { usageError } from '../../errors.ts';
+import type { Survivor } from '../from-member/survivor.ts';
 import { requireRevision } from '../../mvcc/state.ts';
-import { usageError } from '../../restore-build/errors.ts';
-import { openFileSource, sourceOfBackup } from '../../restore-build/snapshot-source.ts';
-import type { RestoreSource } from '../../restore-build/types.ts';
+import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
+import type { RestoreSource } from '../build/types.ts';
 import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';

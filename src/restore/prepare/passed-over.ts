@@ -1,9 +1,9 @@
 /** Names what the stores have beyond the data of a restore. The choice of `latest` explains the backups that it skips itself. Pure. */
+import { defectOf, isEligible } from '../../catalog/eligible.ts';
 import { idOfManifest } from '../../catalog/find.ts';
 import { type Catalog, isImported } from '../../catalog/types.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
-import { defectOf, isEligible } from '../choose-backup.ts';
 
 type Choice = Pick<ChosenRecoveryPoint, 'backup' | 'skipped' | 'laterPoint'>;
 

@@ -1,5 +1,5 @@
 /** The four reasons to prepare a restore. */
-import type { PlanTarget } from '../../restore-plan/types.ts';
+import type { PlanTarget } from '../plan/types.ts';
 
 export type PlannedTarget = PlanTarget & { readonly here: boolean };
 

@@ -1,13 +1,12 @@
 /** Says what is checked and reported for each purpose of a restore. */
-import type { WardenError } from '../../errors.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
-import type { CheckOptions } from '../../restore-build/directory/check.ts';
-import { refused } from '../../restore-build/errors.ts';
-import { fewerMembersNotes } from '../../restore-build/targets.ts';
-import type { NewCluster } from '../../restore-build/types.ts';
+import type { CheckOptions } from '../build/directory/check.ts';
+import { fewerMembersNotes } from '../build/targets.ts';
+import type { NewCluster } from '../build/types.ts';
 import type { RunningOptions } from '../running-members.ts';
 import type { RestoreDraft } from './draft.ts';
 

@@ -5,7 +5,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
 import { openCopies } from '../../inspect/copies.ts';
-import { type SnapshotSummary, summarizeSnapshot } from '../../restore-build/snapshot-summary.ts';
+import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
 import { databaseOf } from '../../verify/read-snapshot.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { suggestReadableBackup } from '../archive-tier.ts';

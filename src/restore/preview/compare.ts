@@ -4,8 +4,8 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import { type DiffCounts, differences, type DiffSide, noDifferences, type SideKey } from '../../inspect/diff.ts';
 import { afterPrefix } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
-import { isWanted } from '../../restore-build/database/records.ts';
-import type { Content } from '../../restore-build/types.ts';
+import { isWanted } from '../build/database/records.ts';
+import type { Content } from '../build/types.ts';
 import type { Tally } from './tally.ts';
 
 export interface PreviewKey extends SideKey {

@@ -1,9 +1,9 @@
 /** Determines which newer data could be restored instead of the chosen data. This module is pure. */
+import { isEligible } from '../../catalog/eligible.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { firstRevision, revisionClock } from '../../changes/recovery-window.ts';
-import { isEligible } from '../choose-backup.ts';
 
 export interface NewerRestorePoint {
   readonly kind: 'backup' | 'changes';

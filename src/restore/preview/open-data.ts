@@ -13,8 +13,8 @@ import { readHead } from '../../mvcc/head.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/types.ts';
 import { openRecoveryPoint } from '../changes/open.ts';
-import { readAhead } from '../../restore-build/database/rewrite.ts';
-import type { SourceContext } from '../../restore-build/snapshot-source.ts';
+import { readAhead } from '../build/database/rewrite.ts';
+import type { SourceContext } from '../build/snapshot-source.ts';
 
 export interface OpenedData {
   readonly snapshot: OpenedSnapshot;

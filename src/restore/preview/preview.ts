@@ -15,7 +15,7 @@ import { checkSameEtcd } from '../../inspect/same-etcd.ts';
 import { OPENSHIFT_KUBERNETES, prefixOf, RESOURCES } from '../../kubernetes/resources.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import type { PreparedRestore } from '../prepare.ts';
+import type { PreparedRestore } from '../prepare/prepare.ts';
 import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
 import { compareData, initialProgress, prefixesFirst, type PreviewKey, type ComparisonProgress, restrictedTo } from './compare.ts';
 import { continuesHistory, openData, type OpenedData } from './open-data.ts';

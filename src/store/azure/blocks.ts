@@ -3,7 +3,7 @@
  * after a week, and has no request to remove them earlier.
  */
 import { randomBytes } from 'node:crypto';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { uploadInParts } from '../part-upload.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Container } from './container.ts';

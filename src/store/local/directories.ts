@@ -1,5 +1,5 @@
 /** Manages the directories below the root of a local store, where symbolic links are not allowed. */
-import { lstat, mkdir, open, rmdir } from 'node:fs/promises';
+import { lstat, mkdir, open, rmdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
@@ -80,4 +80,9 @@ export async function refuseLink(directory: string): Promise<void> {
     ? 'is a symbolic link; a store does not follow symbolic links below its own directory'
     : 'is a file, but must be a directory';
   throw new WardenError('refused', `${directory} ${what}`);
+}
+
+/** Removes a directory with its content. Retries, because a process that was just killed may still write there. */
+export async function removeTree(path: string): Promise<void> {
+  await rm(path, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
 }

@@ -7,7 +7,7 @@
  */
 import { link, lstat, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { exists } from '../object-errors.ts';
 import { isErrno } from './errors.ts';
 import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';

@@ -3,7 +3,7 @@
  * Node's thread pool, but on a hung disk it would block the main thread. Concurrent calls would block the whole pool.
  */
 import { once } from 'node:events';
-import { startWorker } from '../../runtime/worker.ts';
+import { startWorker } from '../../util/runtime/worker.ts';
 
 export interface StatRequest {
   readonly directory: string;

@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { lstat, open, realpath, unlink, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { exists } from '../object-errors.ts';

@@ -1,6 +1,6 @@
 /** Uploads an object with S3's multipart requests. */
 import { CreateMultipartUploadCommand, UploadPartCommand, type CompletedPart } from '@aws-sdk/client-s3';
-import { crashPoint } from '../../runtime/crash-points.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { uploadInParts } from '../part-upload.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { CRASH_POINTS, type CrashPoint } from '../../../src/runtime/crash-points.ts';
+import { CRASH_POINTS, type CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { readCatalog } from '../../../src/catalog/read.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';

@@ -12,7 +12,7 @@ import { encodedSnapshot, seedSnapshot } from '../../support/database/encoded-sn
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
-import type { RestorePlan } from '../../../src/restore-plan/types.ts';
+import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';
 

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { runCli } from '../../../src/cli/run.ts';
 import type { Acceptance, Manifest, RestoreRecord } from '../../../src/format/types.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
-import type { RestorePlan } from '../../../src/restore-plan/types.ts';
+import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

@@ -3,7 +3,7 @@
 import { copyFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { inspectDataDir } from '../../../src/local-data/data-dir.ts';
+import { inspectDataDir } from '../../../src/data-dir/data-dir.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';

@@ -10,7 +10,7 @@ import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { KeysClient } from '../../../src/etcd/kv/keys-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
-import { newCluster, parseInitialCluster } from '../../../src/restore-build/identity.ts';
+import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

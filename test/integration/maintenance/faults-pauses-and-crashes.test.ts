@@ -2,7 +2,7 @@
 /** Tests members that are unavailable for longer than any timeout, and processes that are killed at every step. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { MAINTENANCE_CRASH_POINTS, type CrashPoint } from '../../../src/runtime/crash-points.ts';
+import { MAINTENANCE_CRASH_POINTS, type CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { silentLogger, type Logger } from '../../../src/telemetry/logger.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import {

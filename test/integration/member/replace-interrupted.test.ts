@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { REPLACE_CRASH_POINTS } from '../../../src/runtime/crash-points.ts';
+import { REPLACE_CRASH_POINTS } from '../../../src/util/runtime/crash-points.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startWriter } from '../../support/etcd/load.ts';
 import { product, type Product } from '../../support/product.ts';

@@ -9,9 +9,9 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFile
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { parseInitialCluster } from '../../../src/restore-build/identity.ts';
-import { planRestore } from '../../../src/restore-plan/plan.ts';
-import type { RestorePlan } from '../../../src/restore-plan/types.ts';
+import { parseInitialCluster } from '../../../src/restore/build/identity.ts';
+import { planRestore } from '../../../src/restore/plan/plan.ts';
+import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program, variants, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { errorDetails } from '../../../src/errors.ts';
-import { buildMembers } from '../../../src/restore-build/build.ts';
-import type { BuildRequest } from '../../../src/restore-build/types.ts';
-import { newCluster, parseInitialCluster } from '../../../src/restore-build/identity.ts';
+import { buildMembers } from '../../../src/restore/build/build.ts';
+import type { BuildRequest } from '../../../src/restore/build/types.ts';
+import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { restoreContext, snapshotSource, FULL_CONTENT } from '../../support/restore/database-source.ts';
 
 export interface BuildSpec extends Partial<Pick<BuildRequest, 'minor' | 'builder' | 'etcdutl' | 'replace' | 'owner' | 'content'>> {

@@ -2,9 +2,9 @@
 import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { buildMembers } from '../../../src/restore-build/build.ts';
-import { chooseBuilder, type BuilderOptions } from '../../../src/restore-build/builder/choose.ts';
-import type { BuildResult } from '../../../src/restore-build/types.ts';
+import { buildMembers } from '../../../src/restore/build/build.ts';
+import { chooseBuilder, type BuilderOptions } from '../../../src/restore/build/builder/choose.ts';
+import type { BuildResult } from '../../../src/restore/build/types.ts';
 import { ETCD_MINORS, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { restoreContext, FULL_CONTENT } from '../../support/restore/database-source.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { RESTORE_CRASH_POINTS } from '../../../src/runtime/crash-points.ts';
+import { RESTORE_CRASH_POINTS } from '../../../src/util/runtime/crash-points.ts';
 import { decodeRestoreRecord } from '../../../src/format/restore-record.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

@@ -8,8 +8,8 @@ import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { readMetas } from '../../../src/boltdb/meta.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { openRecords } from '../../../src/mvcc/records.ts';
-import { openMemberData } from '../../../src/member-data/member-data.ts';
-import { writeDatabase } from '../../../src/member-data/replay.ts';
+import { openMemberData } from '../../../src/restore/from-member/member-data.ts';
+import { writeDatabase } from '../../../src/restore/from-member/replay.ts';
 import { minorsUnderTest, program, variants } from '../../../tools/programs.ts';
 import { inMemory } from '../../support/database/bolt-file.ts';
 import {

@@ -15,8 +15,8 @@ import {
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { decodeRestoreRecord } from '../../../src/format/restore-record.ts';
-import { buildMembers } from '../../../src/restore-build/build.ts';
-import { findProcessUsing } from '../../../src/local-data/in-use.ts';
+import { buildMembers } from '../../../src/restore/build/build.ts';
+import { findProcessUsing } from '../../../src/data-dir/in-use.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { restoreContext, snapshotSource } from '../../support/restore/database-source.ts';

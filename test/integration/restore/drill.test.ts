@@ -9,7 +9,7 @@ import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { RestoreRecord } from '../../../src/format/restore-record.ts';
 import type { KeyValue } from '../../../src/mvcc/key-value.ts';
 import { Comparison } from '../../../src/drill/compare.ts';
-import { sweepDrills } from '../../../src/restore-build/scratch/scratch-directory.ts';
+import { sweepDrills } from '../../../src/data-dir/drill-directory.ts';
 import { temporaryName } from '../../../src/store/temporary-files.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

@@ -2,8 +2,8 @@
  * Moves a member's data and replaces a file, in a child process to which SELinux appears enabled. It takes the paths as
  * a JSON argument.
  */
-import { moveData } from '../../../src/local-data/data-dir.ts';
-import { writeEdit } from '../../../src/local-data/files.ts';
+import { moveData } from '../../../src/data-dir/data-dir.ts';
+import { writeEdit } from '../../../src/data-dir/files.ts';
 
 export interface LabelSpec {
   readonly dataDir: string;

@@ -3,7 +3,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { LossAccount } from '../../../src/loss/types.ts';
+import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
 import { readAccount } from '../../../src/restore/loss/compare.ts';
 import { readDiskCopy, readMemberCopy } from '../../../src/restore/loss/copies.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

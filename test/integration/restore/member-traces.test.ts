@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { traceMembers } from '../../../src/member-data/member-traces.ts';
+import { traceMembers } from '../../../src/restore/from-member/member-traces.ts';
 import type { StoredMember } from '../../../src/mvcc/members.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

@@ -3,8 +3,8 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { planRestore } from '../../../src/restore-plan/plan.ts';
-import type { PlanStep, RestorePlan } from '../../../src/restore-plan/types.ts';
+import { planRestore } from '../../../src/restore/plan/plan.ts';
+import type { PlanStep, RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';

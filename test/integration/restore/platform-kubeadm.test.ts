@@ -8,8 +8,8 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, sy
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { planRestore } from '../../../src/restore-plan/plan.ts';
-import type { RestorePlan } from '../../../src/restore-plan/types.ts';
+import { planRestore } from '../../../src/restore/plan/plan.ts';
+import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
 import { freePorts, run, startProcess, until, type Running } from '../../support/processes.ts';

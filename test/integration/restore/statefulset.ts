@@ -3,7 +3,7 @@
  * has an API server calls this. test/nodes/statefulset-restore.test.ts runs the plans.
  */
 import { expect, test } from 'vitest';
-import { planRestore } from '../../../src/restore-plan/plan.ts';
+import { planRestore } from '../../../src/restore/plan/plan.ts';
 import type { Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
 import { customManifest, plannedInPods, podsIn, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 

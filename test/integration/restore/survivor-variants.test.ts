@@ -7,11 +7,11 @@ import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { numberField } from '../../../src/restore-build/directory/encoding.ts';
-import { CRC, ENTRY, METADATA } from '../../../src/local-data/wal.ts';
-import { recordEncoder } from '../../../src/restore-build/directory/wal.ts';
-import { emptyEntry } from '../../../src/member-data/entry.ts';
-import { readRaftLog } from '../../../src/member-data/raft-log.ts';
+import { numberField } from '../../../src/restore/build/directory/encoding.ts';
+import { CRC, ENTRY, METADATA } from '../../../src/data-dir/wal.ts';
+import { recordEncoder } from '../../../src/restore/build/directory/wal.ts';
+import { emptyEntry } from '../../../src/restore/from-member/entry.ts';
+import { readRaftLog } from '../../../src/restore/from-member/raft-log.ts';
 import { type EtcdMinor, isEveryVariantTested, minorsUnderTest, program } from '../../../tools/programs.ts';
 import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';

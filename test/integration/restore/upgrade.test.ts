@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { checkRestored } from '../../../src/restore/check/check.ts';
-import type { Builder } from '../../../src/restore-build/types.ts';
+import type { Builder } from '../../../src/restore/build/types.ts';
 import { type EtcdMinor, variants } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { hashAt, rebuild } from '../../support/restore/rebuild.ts';

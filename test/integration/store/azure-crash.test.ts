@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
+import type { CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { newId } from '../../../src/format/ids.ts';
 import { dataKey } from '../../../src/format/object-keys.ts';
 import { openAzureStore } from '../../../src/store/azure/store.ts';

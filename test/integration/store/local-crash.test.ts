@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
+import type { CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { runInProcess, contentOf, type StoreOperation } from './child.ts';

@@ -1,7 +1,7 @@
 /** Runs `child.ts` to completion, up to a crash point, or on a small private disk. */
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { join } from 'node:path';
-import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
+import type { CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { COMPILE_CACHE } from '../../support/run-warden.ts';
 import type { StoreOperation, Report } from './child.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
+import type { CrashPoint } from '../../../src/util/runtime/crash-points.ts';
 import { newId } from '../../../src/format/ids.ts';
 import { dataKey } from '../../../src/format/object-keys.ts';
 import { openS3Store } from '../../../src/store/s3/store.ts';

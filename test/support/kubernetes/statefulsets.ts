@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
 import type { JsonObject } from '../../../src/kubernetes/types.ts';
 import { findEtcd } from '../../../src/platform/statefulset/read.ts';
-import { type MemberOverrides, membersOf, targetsOf } from '../../../src/restore-plan/statefulset/members.ts';
-import { planStatefulSet } from '../../../src/restore-plan/statefulset/plan.ts';
-import type { StatefulSetInput } from '../../../src/restore-plan/statefulset/types.ts';
-import { findWardenContainer } from '../../../src/restore-plan/statefulset/warden-container.ts';
-import type { PlanInput } from '../../../src/restore-plan/types.ts';
+import { type MemberOverrides, membersOf, targetsOf } from '../../../src/restore/plan/statefulset/members.ts';
+import { planStatefulSet } from '../../../src/restore/plan/statefulset/plan.ts';
+import type { StatefulSetInput } from '../../../src/restore/plan/statefulset/types.ts';
+import { findWardenContainer } from '../../../src/restore/plan/statefulset/warden-container.ts';
+import type { PlanInput } from '../../../src/restore/plan/types.ts';
 import { plannedInput, plannedSource } from '../restore/restore-plans.ts';
 
 const NO_LOCATIONS: MemberOverrides = { initialCluster: undefined, dataDir: undefined, walDir: undefined };

@@ -1,6 +1,6 @@
 /** What operators and hypervisors do between the runs of `recover`. */
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
-import { overruledBy, withWinner } from '../../../src/succession/verdict.ts';
+import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
 import { responds } from './facts.ts';
 import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';

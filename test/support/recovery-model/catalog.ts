@@ -1,8 +1,9 @@
 /** Applies the real choice of backups to a modelled store. Each write of the model is one key. */
+import { isEligible, newestAcceptedBackup } from '../../../src/catalog/eligible.ts';
 import { withEmptiedMarked } from '../../../src/catalog/history/emptied.ts';
 import { confirmedLineages, generationsOf } from '../../../src/catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
-import { chooseBackup, isEligible, newestAcceptedBackup } from '../../../src/restore/choose-backup.ts';
+import { chooseBackup } from '../../../src/restore/choose-backup.ts';
 import { sampleAcceptance, sampleManifest } from '../backups/manifests.ts';
 
 interface Stored {

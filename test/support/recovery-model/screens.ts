@@ -1,9 +1,9 @@
 /** The accounts that the modelled commands show, and the acknowledged writes that each of them covers. */
 import { mergeSuccessions, winnerOf } from '../../../src/format/succession.ts';
-import { accountOf, unreadable } from '../../../src/loss/account.ts';
-import { type Digests, evidenceOf } from '../../../src/loss/evidence.ts';
-import { openGenerationsOf } from '../../../src/loss/generations.ts';
-import type { History, OtherHistory } from '../../../src/loss/types.ts';
+import { accountOf, unreadable } from '../../../src/restore/loss/account/account.ts';
+import { type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
+import { openGenerationsOf } from '../../../src/restore/loss/account/generations.ts';
+import type { History, OtherHistory } from '../../../src/restore/loss/account/types.ts';
 import { responds, revisionOf } from './facts.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 

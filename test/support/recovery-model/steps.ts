@@ -8,7 +8,7 @@ import { othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/order.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Target } from '../../../src/recover/decide/types.ts';
-import { hostOf } from '../../../src/restore-plan/shell.ts';
+import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { onDisks, showAccount } from './screens.ts';
 import {

@@ -2,12 +2,12 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { BuiltDatabase, Content, EtcdMinor, NewCluster, RestoreContext, RestoreSource } from '../../../src/restore-build/types.ts';
+import type { BuiltDatabase, Content, EtcdMinor, NewCluster, RestoreContext, RestoreSource } from '../../../src/restore/build/types.ts';
 import type { Backup } from '../../../src/catalog/types.ts';
 import type { Manifest, Proof } from '../../../src/format/types.ts';
-import { buildDatabase } from '../../../src/restore-build/database/build.ts';
-import { encodeSnap, snapFileName } from '../../../src/restore-build/directory/snap.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore-build/directory/wal.ts';
+import { buildDatabase } from '../../../src/restore/build/database/build.ts';
+import { encodeSnap, snapFileName } from '../../../src/restore/build/directory/snap.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 
 const TRAILER = 32;

@@ -1,7 +1,7 @@
 /** Executes the plan that `restore --latest --plan` prints, as an operator would in a shell. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { RestorePlan } from '../../../src/restore-plan/types.ts';
+import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { type EtcdMinor, program } from '../../../tools/programs.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { run, type Running, startProcess } from '../processes.ts';

@@ -4,10 +4,10 @@ import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import type { Config } from '../../../src/config/types.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { MemberHash } from '../../../src/etcd/types.ts';
-import { openFileSource } from '../../../src/restore-build/snapshot-source.ts';
-import { buildMembers } from '../../../src/restore-build/build.ts';
-import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore-build/identity.ts';
-import type { Builder, BuildResult, Content, RestoreContext } from '../../../src/restore-build/types.ts';
+import { openFileSource } from '../../../src/restore/build/snapshot-source.ts';
+import { buildMembers } from '../../../src/restore/build/build.ts';
+import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
+import type { Builder, BuildResult, Content, RestoreContext } from '../../../src/restore/build/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { initialClusterOf, type Site } from './restored-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** Plan inputs as a prepared restore has them: three members, one of them on this host, and a backup of `main` in a directory. */
-import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore-build/identity.ts';
-import type { PlanInput, PlanSource } from '../../../src/restore-plan/types.ts';
-import type { Content } from '../../../src/restore-build/types.ts';
+import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
+import type { PlanInput, PlanSource } from '../../../src/restore/plan/types.ts';
+import type { Content } from '../../../src/restore/build/types.ts';
 
 export const PLANNED_ID = '20261122T100000123Z-k3f9qa';
 

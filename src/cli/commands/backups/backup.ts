@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
-import type { LossAccount } from '../../../loss/types.ts';
+import type { LossAccount } from '../../../restore/loss/account/types.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';

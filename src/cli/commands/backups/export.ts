@@ -1,5 +1,5 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import type { ExportResult, ExportSink } from '../../../backup/transfer/export.ts';
+import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import { sourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
 import { formatBytes } from '../../../util/units.ts';
@@ -69,7 +69,7 @@ export const definition = defineCommand({
       );
     const [{ isFileReference }, { exportBackup, exportFile }] = await Promise.all([
       import('../../../inspect/open.ts'),
-      import('../../../backup/transfer/export.ts'),
+      import('../../../restore/export/backup.ts'),
     ]);
     const selection = { at: invocation.options.at, revision: revisionOption(invocation, 'revision') };
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
@@ -141,7 +141,7 @@ async function save(
       throw error;
     }
   }
-  const { createExportFile } = await import('../../../backup/transfer/export-file.ts');
+  const { createExportFile } = await import('../../../restore/export/file.ts');
   const force = options.force === true;
   const manifestPath = signed === undefined ? undefined : `${path}.manifest.json`;
   const file = await createExportFile(path, { force, expectedBytes });

@@ -1,6 +1,6 @@
 /** Implements `recover --statefulset --export`, and formats the commands that use it. */
 import { basename } from 'node:path';
-import type { DataPaths } from '../../../local-data/data-dir.ts';
+import type { DataPaths } from '../../../data-dir/data-dir.ts';
 import { type AbandonedData, exportFromVolume, type ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { Session } from '../../../recover/statefulset/session.ts';
 import { command } from '../../../util/quote.ts';

@@ -1,11 +1,10 @@
 /** Turns the flags of `recover --statefulset` into a request, and into the flags of its helper pods. */
-import { usageError } from '../../../errors.ts';
+import { refused, usageError } from '../../../errors.ts';
 import { parseReference } from '../../../platform/statefulset/workload.ts';
 import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
-import { parseOwner } from '../../../restore-build/directory/owner.ts';
-import { refused } from '../../../restore-build/errors.ts';
+import { parseOwner } from '../../../restore/build/directory/owner.ts';
 import { durationOption, firstGiven } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { parseRestoreOptions } from '../../restore/options.ts';

@@ -1,6 +1,6 @@
 /** Checks, before a member is removed, whether this command can stop its process and move its data. */
-import { type DataPaths, findMoveObstacle } from '../../../local-data/data-dir.ts';
-import { findStayingNames, type NeededPath } from '../../../local-data/other-files.ts';
+import { type DataPaths, findMoveObstacle } from '../../../data-dir/data-dir.ts';
+import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
 import type { EtcdService } from '../../../platform/service/types.ts';
 
 /** @returns the reasons why it cannot; empty if there are none */

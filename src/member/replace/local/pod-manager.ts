@@ -3,7 +3,7 @@
  * directory exists. A running etcd exits when its member is removed.
  */
 import { mkdir, readdir, rmdir } from 'node:fs/promises';
-import { walDirectoryOf } from '../../../local-data/data-dir.ts';
+import { walDirectoryOf } from '../../../data-dir/data-dir.ts';
 import { unknownLaunch } from '../../../platform/instances/launch.ts';
 import { cannotSetError } from '../../../platform/service/settings-text.ts';
 import { givenSettings } from '../../../platform/settings.ts';

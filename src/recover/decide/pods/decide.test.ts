@@ -17,8 +17,8 @@ import {
   withData,
   withRebuild,
 } from '../../../../test/support/recovery-model/pods/samples.ts';
-import { lossLines, unreadable } from '../../../loss/account.ts';
-import type { OtherHistory } from '../../../loss/types.ts';
+import { lossLines, unreadable } from '../../../restore/loss/account/account.ts';
+import type { OtherHistory } from '../../../restore/loss/account/types.ts';
 import { decide } from '../decide.ts';
 import { reopened } from './journal.ts';
 import { NO_LOSS } from './loss.ts';

@@ -1,6 +1,6 @@
 /** Adds the volumes of a StatefulSet to the account of the writes that a command gives up. */
-import { accountOf, unreadable } from '../../../loss/account.ts';
-import type { Evidence, GivenUp, History, LossAccount, OtherHistory } from '../../../loss/types.ts';
+import { accountOf, unreadable } from '../../../restore/loss/account/account.ts';
+import type { Evidence, GivenUp, History, LossAccount, OtherHistory } from '../../../restore/loss/account/types.ts';
 import { contentOf, hasOldDataAside, podsWith } from './progress.ts';
 import type { Histories, PastPodRun, PodFacts, RebuildVerdict, Written } from './types.ts';
 import { diskOf, isNewerLog, mayContain, newestFirst } from './volumes.ts';

@@ -1,5 +1,5 @@
 /** The facts from which `recover --statefulset` decides, and its decisions. They are plain data, and IDs are in hex. */
-import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../loss/types.ts';
+import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import type { Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild } from '../types.ts';
 

@@ -1,5 +1,5 @@
 /** Runs one `recover --statefulset` in the model, through the real decision, account and order of steps. */
-import type { GivenUp, LossAccount } from '../../../../src/loss/types.ts';
+import type { GivenUp, LossAccount } from '../../../../src/restore/loss/account/types.ts';
 import { decide } from '../../../../src/recover/decide/decide.ts';
 import { resolveLost } from '../../../../src/recover/decide/members.ts';
 import { declarationsOf } from '../../../../src/recover/decide/pods/declarations.ts';

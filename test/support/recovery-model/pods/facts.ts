@@ -1,6 +1,6 @@
 /** What the helper pods find in a modelled StatefulSet. Their verdicts are modelled too; the hosts' stories test the real ones. */
-import { accountOf } from '../../../../src/loss/account.ts';
-import type { Evidence, History, OtherHistory } from '../../../../src/loss/types.ts';
+import { accountOf } from '../../../../src/restore/loss/account/account.ts';
+import type { Evidence, History, OtherHistory } from '../../../../src/restore/loss/account/types.ts';
 import type { PodFacts, SetCommand, SetShape, Surroundings, Verdict, Volume } from '../../../../src/recover/decide/pods/types.ts';
 import { Refusal } from '../../../../src/recover/decide/refusal.ts';
 import { type Data, type ModelRun, type Pod, revisionOf, type SetWorld, FIRST_ID } from './world.ts';

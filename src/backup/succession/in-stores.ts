@@ -1,0 +1,104 @@
+/** Reads and writes the succession records in the stores. A store that is down is a result, never an error. */
+import { type FactOutcome, writeAcceptance } from '../../catalog/facts.ts';
+import { successionsOf } from '../../catalog/history/successions.ts';
+import { readTrustedCatalog } from '../../catalog/load.ts';
+import { factContext } from '../../catalog/signing/settings.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import { checksPrefix } from '../../format/object-keys.ts';
+import { isKnownTo, mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
+import { withStores } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
+
+export type StoresContext = Omit<JobContext, 'progress'>;
+
+export interface StoredSuccessions {
+  /** Merged, oldest first. */
+  readonly records: readonly Succession[];
+  /** These stores may have more records. */
+  readonly unreachable: Catalog['unreachable'];
+}
+
+/** Only a few small objects are read or written, and a recovery may be waiting. */
+const STORE_TIMEOUT_MS = 10_000;
+const PEEK_TIMEOUT_MS = 5_000;
+
+/** Reads only the facts about generations, so it is cheap enough to poll. */
+export async function listSuccessions(stores: readonly Store[], cluster: string, context: StoresContext): Promise<StoredSuccessions> {
+  const results = await Promise.all(stores.map((store) => withinTimeout(store, context, (limited) => readFacts(store, cluster, limited))));
+  return {
+    records: mergeSuccessions(results.flatMap((result) => (result instanceof Error ? [] : successionsOf(result)))),
+    unreachable: results.flatMap((error, index) => (error instanceof Error ? [{ store: stores[index]!.name, error }] : [])),
+  };
+}
+
+/** Returns the records of those stores that respond quickly, for a command that must work without stores. */
+export async function peekSuccessions({ name, backup }: ClusterConfig, context: StoresContext): Promise<Succession[]> {
+  const limited = { ...context, signal: AbortSignal.any([context.signal, AbortSignal.timeout(PEEK_TIMEOUT_MS)]) };
+  const results = await Promise.allSettled(
+    backup.stores.map((store) => withStores(context.config, [store], context.logger, (stores) => listSuccessions(stores, name, limited))),
+  );
+  context.signal.throwIfAborted();
+  return mergeSuccessions(results.flatMap((result) => (result.status === 'fulfilled' ? result.value.records : [])));
+}
+
+/**
+ * Writes to each store whatever the records know beyond it. Backups of a successor are accepted from then on.
+ * @param cluster the name under which this host backs the cluster up; a recovery without configuration may have used another
+ */
+export function publishSuccessions(
+  stores: readonly Store[],
+  cluster: string,
+  records: readonly Succession[],
+  context: StoresContext,
+): Promise<readonly FactOutcome[]> {
+  return Promise.all(
+    stores.map(async (store) => {
+      const result = await withinTimeout(store, context, (limited) => publishTo(store, cluster, records, limited));
+      return result instanceof Error ? { store: store.name, error: result } : result;
+    }),
+  );
+}
+
+async function publishTo(store: Store, cluster: string, records: readonly Succession[], context: StoresContext): Promise<FactOutcome> {
+  const present = await readFacts(store, cluster, context);
+  const facts = factContext(context, cluster);
+  let outcome: FactOutcome | undefined;
+  for (const succession of records.filter((each) => !isKnownTo(successionsOf(present), each))) {
+    if (present.trust !== undefined && facts.signer === undefined)
+      throw new WardenError('refused', 'this host has no signing.key, so the record would be ignored');
+    const about = { lineage: IMPORTED_LINEAGE, clusterId: succession.successor };
+    const isAnnounced = present.acceptances.some(({ kind, clusterId }) => kind === 'restore' && clusterId === about.clusterId);
+    // Releases that do not know successions accept the new cluster by this fact.
+    if (!isAnnounced && winnerOf(succession) === succession.successor)
+      await writeAcceptance([store], cluster, { kind: 'restore', ...about }, facts);
+    [outcome] = await writeAcceptance([store], cluster, { kind: 'succession', ...about, succession }, facts);
+  }
+  return outcome ?? { store: store.name, error: undefined };
+}
+
+async function readFacts(store: Store, cluster: string, context: StoresContext): Promise<Pick<Catalog, 'acceptances' | 'trust'>> {
+  const objects = await Array.fromAsync(store.list(checksPrefix(cluster, 'generations'), { signal: context.signal }));
+  // This partial listing must not replace the cache of the whole catalog.
+  const cache = { open: () => undefined };
+  const catalog = await readTrustedCatalog([store], cluster, context, { listed: new Map([[store, objects]]), cache });
+  const [failed] = catalog.unreachable;
+  if (failed !== undefined) throw failed.error;
+  return catalog;
+}
+
+/** @throws only when the signal aborts */
+export async function withinTimeout<T>(
+  { name }: Store,
+  context: StoresContext,
+  work: (context: StoresContext) => Promise<T>,
+): Promise<T | Error> {
+  const timeout = AbortSignal.timeout(STORE_TIMEOUT_MS);
+  const result = await work({ ...context, signal: AbortSignal.any([context.signal, timeout]) }).catch(asError);
+  context.signal.throwIfAborted();
+  if (!(result instanceof Error) || !timeout.aborted) return result;
+  return new WardenError('store-slow', `${name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
+}

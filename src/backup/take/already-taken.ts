@@ -1,0 +1,54 @@
+/** Avoids a second snapshot when another process has taken the requested backup. */
+import { backupsOfCluster } from '../../catalog/history/successions.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { asError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { targetStoresOf } from '../../store/stores.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { canReuseBackup } from './concurrent-backup.ts';
+import type { LineageAssignment } from './generation.ts';
+import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
+import type { BackupRun } from './backup-run.ts';
+
+/** Whether there is already a backup for the scheduled time of the request. */
+export async function isSlotServed(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<boolean> {
+  const { coordination, context } = run;
+  const { slot } = run.request;
+  if (slot === undefined) return false;
+
+  const backups = backupsOfCluster(catalog, hex(view.clusterId));
+  const slotMs = Date.parse(slot);
+  const nowMs = context.now().getTime();
+  const isStored = backups.some(({ timeMs, state }) => state !== 'damaged' && timeMs >= slotMs && timeMs <= nowMs);
+  if (isStored) return true;
+
+  // Query etcd, which may record a backup that the stores do not show yet. Stores without any backup are new, so the
+  // record would refer to different stores.
+  if (coordination === undefined || backups.length === 0) return false;
+  try {
+    return await coordination.isSlotServed(slot, context.signal);
+  } catch (error) {
+    run.warn('slot-unknown', `another daemon may have taken this backup already: ${asError(error).message}`);
+    return false;
+  }
+}
+
+/** Records in etcd that this backup serves its slot, so that other daemons skip the slot. */
+export async function recordSlot({ request, coordination, context, callerSignal }: BackupRun, id: string): Promise<void> {
+  if (request.slot === undefined) return;
+  try {
+    await coordination?.recordSlot(request.slot, id, callerSignal);
+  } catch (error) {
+    context.logger.warn({ err: asError(error) }, LOG_MESSAGES.slotNotRecorded);
+  }
+}
+
+/** @returns the backup that another process took while this one waited for the lock, if it satisfies the request */
+export function reuseConcurrentBackup(run: BackupRun, assignment: LineageAssignment, initialView: ClusterView): BackupResult | undefined {
+  const { request, cluster, lock, context } = run;
+  if (lock.waitedFor === undefined || assignment.parent === undefined) return undefined;
+  if (request.acceptLessProtection === true) return undefined;
+  if (!canReuseBackup(assignment, initialView, cluster, request.label)) return undefined;
+  return resultOfConcurrentBackup(assignment.parent, targetStoresOf(cluster), lock.waitedFor, context.now().getTime());
+}

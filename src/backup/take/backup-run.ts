@@ -1,0 +1,123 @@
+/** The request for one backup of one cluster, and the state that its phases share. */
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
+import { type Coordination, openCoordination } from '../../etcd/coordination/coordination.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { backupLockPurpose } from '../../format/released-texts.ts';
+import { clusterOf } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
+import { Destinations } from './destinations.ts';
+import type { HistoryRequest, LineageAssignment } from './generation.ts';
+import type { BackupResult } from './manifest.ts';
+import type { Relatives } from './succession.ts';
+
+export interface BackupRequest extends HistoryRequest {
+  readonly label?: string | undefined;
+  /** The scheduled time (RFC 3339). The backup is skipped if another daemon has already taken it. */
+  readonly slot?: string | undefined;
+  /**
+   * Once one store has the backup, the other stores have until this deadline (RFC 3339). The daemon copies the backup
+   * to them later. Without a deadline, the backup timeout applies. The field keeps its name because a running daemon
+   * sends it to jobs of a newer binary.
+   */
+  readonly deadline?: string | undefined;
+  /** The stores that would miss the deadline. They get an upload only if no other store accepts the backup. */
+  readonly slowStores?: readonly string[] | undefined;
+  /**
+   * Which job builds the key index. `now` (default): this job, unless it has a deadline and would miss it. `later`: an
+   * `index` job. Without a private key, only this job can index an encrypted backup, so it always does.
+   */
+  readonly index?: 'now' | 'later' | undefined;
+  /** If a store is full, first remove the backups that the retention policy allows to be removed. */
+  readonly freeUpSpace?: boolean | undefined;
+  /** A manual backup waits until another process has finished its backup or other work on the members. */
+  readonly manual?: boolean | undefined;
+  /** The backup is meant to lack the encryption, signature or host files that earlier ones had. */
+  readonly acceptLessProtection?: boolean | undefined;
+}
+
+export interface TakenBackup {
+  readonly result: BackupResult;
+  /** The earlier listing plus this backup. Undefined if retention needs a fresh listing. */
+  readonly catalog?: Catalog | undefined;
+}
+
+export interface BackupHooks {
+  /** Called before the backup needs any space. */
+  readonly afterListing: ((catalog: Catalog) => Promise<void>) | undefined;
+  /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */
+  readonly onRelatives?: (relatives: Relatives) => void;
+}
+
+export interface BackupRun {
+  readonly request: BackupRequest;
+  readonly hooks: BackupHooks;
+  readonly cluster: ClusterConfig;
+  readonly access: ClusterAccess;
+  /** All open stores of the cluster. */
+  readonly stores: readonly Store[];
+  /** The stores that get this backup, and which of them have failed. */
+  readonly destinations: Destinations;
+  /** Undefined if coordination is disabled. */
+  readonly coordination: Coordination | undefined;
+  readonly lock: ClusterLock;
+  /** Its signal combines the next two. */
+  readonly context: JobContext;
+  readonly callerSignal: AbortSignal;
+  /** Aborts after `backup.timeout`. */
+  readonly timeoutSignal: AbortSignal;
+  readonly startedAt: Date;
+  /** The start, as `performance.now()`. */
+  readonly startedMs: number;
+  /** The deadline of the request, in Unix milliseconds. It limits slow stores and the key index, not the backup. */
+  readonly deadlineMs: number | undefined;
+  /** The manifest and the result share this list, so the result also gets warnings that come after publishing. */
+  readonly warnings: BackupResult['warnings'][number][];
+  /** Logs a warning, and adds it to the list. */
+  readonly warn: (code: string, message: string) => void;
+}
+
+/** A run that has decided to take a snapshot. The signal of its context also aborts if another process takes the lock. */
+export interface SnapshotRun extends BackupRun {
+  readonly view: ClusterView;
+  readonly catalog: Catalog;
+  /** Preliminary, because it rests on the member statuses. The history check refines it with the snapshot's records. */
+  readonly assignment: LineageAssignment;
+}
+
+/** Starts the timeout. The caller must close `coordination`. */
+export function openRun(request: BackupRequest, stores: readonly Store[], context: JobContext, hooks: BackupHooks): BackupRun {
+  const { logger, progress } = context;
+  const cluster = clusterOf(context.config, request.cluster);
+  const { keyPrefix, backup } = cluster;
+  const access = accessOf(cluster);
+  const timeoutSignal = AbortSignal.timeout(backup.timeoutMs);
+  const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, logger }) : undefined;
+  const purpose = backupLockPurpose(cluster.name);
+  const targets = stores.filter(({ name }) => backup.baseStores?.includes(name) !== true);
+  const warnings: BackupRun['warnings'] = [];
+  return {
+    request,
+    hooks,
+    cluster,
+    access,
+    stores,
+    destinations: new Destinations(targets, logger),
+    coordination,
+    lock: new ClusterLock(coordination, { work: 'backup', purpose, keyPrefix, logger, manual: request.manual, progress }),
+    context: { ...context, signal: AbortSignal.any([context.signal, timeoutSignal]) },
+    callerSignal: context.signal,
+    timeoutSignal,
+    startedAt: context.now(),
+    startedMs: performance.now(),
+    deadlineMs: request.deadline === undefined ? undefined : Date.parse(request.deadline),
+    warnings,
+    warn(code, message) {
+      warnings.push({ code, message });
+      logger.warn({ code }, message);
+    },
+  };
+}

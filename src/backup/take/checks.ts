@@ -1,0 +1,134 @@
+/**
+ * Starts the checks that run alongside the stream, and collects their results afterwards. Only `receive.ts` rejects a
+ * snapshot. What is found here becomes a warning, or marks the backup as suspect.
+ */
+import { randomBytes } from 'node:crypto';
+import { earlierLineages } from '../../catalog/history/generations.ts';
+import { type LastRecorded, readLastRecorded } from '../../changes/last-recorded.ts';
+import { asError } from '../../errors.ts';
+import { isMajorityDown } from '../../etcd/cluster/presence.ts';
+import { hex } from '../../etcd/ids.ts';
+import { findSharedDeviceWarning } from '../../platform/shared-device.ts';
+import type { BackupFiles } from '../files/files.ts';
+import { reviewKeptKeys } from '../inventory/kept-keys.ts';
+import { newerReleaseWarning } from '../inventory/limits.ts';
+import { HistoryCheck } from './history-check.ts';
+import type { CheckedSnapshot } from './manifest.ts';
+import type { StreamedSnapshot } from './member-snapshot.ts';
+import { BackupProof, type BackupVerdict } from './proof.ts';
+import { type SideChoice, withUnseenDivergence } from './side-choice.ts';
+import { findV2Data } from './v2-data.ts';
+import type { SnapshotRun } from './backup-run.ts';
+import { findKubernetesRequirements } from './host-files.ts';
+import { hasClientRecords } from './client-records.ts';
+
+export interface RunningChecks {
+  /** Compares the snapshot with earlier backups and the change log. */
+  readonly historyCheck: HistoryCheck;
+  /** Compares the hash of the snapshot with the members. */
+  readonly proof: BackupProof;
+  /** Set if the members have diverged. */
+  readonly sides: SideChoice | undefined;
+  /** The end of the change log, if there is one. */
+  readonly lastRecorded: Promise<LastRecorded | undefined>;
+  readonly sharedDeviceCheck: Promise<void>;
+  readonly v2DataWarning: Promise<string | undefined>;
+  /** The checks keep their temporary files here. */
+  readonly directory: string;
+}
+
+interface ReceivedBackup {
+  readonly id: string;
+  readonly streamed: StreamedSnapshot;
+  readonly files: BackupFiles | undefined;
+}
+
+/**
+ * The caller must close `proof`.
+ * @param directory the spool directory
+ */
+export async function startChecks(run: SnapshotRun, sides: SideChoice | undefined, directory: string): Promise<RunningChecks> {
+  const { request, cluster, access, view, catalog, assignment, context } = run;
+  const { signal } = context;
+  // This reads a file for every process, so the stream does not wait for it.
+  const sharedDeviceCheck = warnOfSharedDevice(run, directory);
+  const v2DataWarning = findV2Data(access, view, signal);
+  const proof = new BackupProof({ cluster, access, view, catalog, lineage: assignment.lineage, directory, context });
+  const identityRevision = await ensureIdentityRevision(run);
+  const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, context);
+  const historyCheck = new HistoryCheck({
+    catalog,
+    view,
+    assignment,
+    request,
+    identityRevision,
+    recorded: lastRecorded,
+    random: randomBytes,
+    signal,
+  });
+  return { historyCheck, proof, sides, lastRecorded, sharedDeviceCheck, v2DataWarning, directory };
+}
+
+/** Gathers the facts for the manifest. The proof comes last, because the members compute their hashes in the meantime. */
+export async function finishChecks(run: SnapshotRun, checks: RunningChecks, received: ReceivedBackup): Promise<CheckedSnapshot> {
+  const { historyCheck } = checks;
+  const { streamed, files } = received;
+  const { attempt } = streamed;
+  await checks.sharedDeviceCheck;
+  await historyCheck.recordFingerprints(attempt.db, attempt.head);
+  const isIntact = !('failure' in attempt.scanResult);
+  const isEmpty = isIntact && !(await hasClientRecords(attempt.db, run.cluster.keyPrefix, run.context.signal));
+  const storedFiles = await files?.waitForArchive();
+  const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
+  await warnOfRestoreLimits(run, checks, received);
+  const verdict = await finishProof(run, checks, streamed);
+
+  const { assignment, history } = historyCheck;
+  const follows = earlierLineages(run.catalog, assignment.lineage);
+  return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
+}
+
+async function warnOfSharedDevice({ cluster, view, warnings, context }: SnapshotRun, directory: string): Promise<void> {
+  const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
+  const wanted = { endpoints, clusterIds: [hex(view.clusterId)] };
+  const warning = await findSharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate);
+  if (warning === undefined) return;
+  warnings.push({ code: 'shared-device', message: warning });
+  // On a host with one disk, this holds for every backup. `backup` and `doctor` show it as a warning.
+  context.logger.info({ code: 'shared-device' }, warning);
+}
+
+/** Returns the revision of our identity key. Without it, only records written by clients are compared with the last backup. */
+async function ensureIdentityRevision({ coordination, view, context }: SnapshotRun): Promise<bigint | undefined> {
+  if (coordination === undefined || isMajorityDown(view)) return undefined;
+  try {
+    return await coordination.ensureIdentityRevision(context.signal);
+  } catch (error) {
+    context.signal.throwIfAborted();
+    context.logger.debug({ err: asError(error) }, 'failed to read the key that identifies this etcd cluster');
+    return undefined;
+  }
+}
+
+/** Reports what will make a restore fail or incomplete, although the snapshot is intact. */
+async function warnOfRestoreLimits(run: SnapshotRun, checks: RunningChecks, { id, streamed }: ReceivedBackup): Promise<void> {
+  const v2Data = await checks.v2DataWarning;
+  if (v2Data !== undefined) run.warn('v2-data-not-backed-up', v2Data);
+
+  const etcdVersion = streamed.candidate.status.version;
+  const { storageVersion } = streamed.attempt.head;
+  const release = newerReleaseWarning({ id, etcdVersion, storageVersion });
+  if (release !== undefined) run.warn('etcd-too-new', release);
+
+  const { limits } = await reviewKeptKeys(run.catalog.backups, run.cluster, run.context.signal);
+  for (const { message } of limits) run.warn('encryption-key-removed', message);
+}
+
+/** Waits for the hashes of the members, and adds what is known about diverged members. */
+async function finishProof(run: SnapshotRun, checks: RunningChecks, { attempt, candidate }: StreamedSnapshot): Promise<BackupVerdict> {
+  const { proof, sides, historyCheck } = checks;
+  const proved = await proof.finish(attempt);
+  const verdict = sides === undefined ? withUnseenDivergence(proved, run.view, historyCheck.assignment) : sides.conclude(proved, candidate);
+  for (const { code, message } of verdict.warnings) run.warn(code, message);
+  return verdict;
+}

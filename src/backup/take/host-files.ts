@@ -1,0 +1,44 @@
+/** Gathers what a restore needs besides the snapshot: the files of this host, and the requirements of Kubernetes. */
+import type { Manifest } from '../../format/types.ts';
+import type { BackupFiles } from '../files/files.ts';
+import type { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
+import type { AttemptResult } from './attempt.ts';
+import type { SnapshotRun } from './backup-run.ts';
+
+/** @returns undefined without `backup.files`. The caller must close the result. */
+export async function startReadingHostFiles(run: SnapshotRun, id: string): Promise<BackupFiles | undefined> {
+  const { cluster, context, warn } = run;
+  if (cluster.backup.files.length === 0) return undefined;
+  const { BackupFiles: Files } = await import('../files/files.ts');
+  return new Files(cluster, id, context, warn, clientUrlsOf(run));
+}
+
+/**
+ * Also warns if the stored host files are incomplete.
+ * @returns undefined if the snapshot has no Kubernetes data
+ */
+export async function findKubernetesRequirements(
+  run: SnapshotRun,
+  attempt: AttemptResult,
+  files: ControlPlaneFiles | undefined,
+  directory: string,
+): Promise<Manifest['kubernetes']> {
+  const { cluster, context, warn } = run;
+  const { scanResult } = attempt;
+  const isKubernetes = !('failure' in scanResult) && (scanResult.kubernetes || scanResult.encryptedAtRest);
+  if (!isKubernetes && files === undefined) return undefined;
+
+  const { findFilesGap } = await import('../files/completeness.ts');
+  const isRequired = isKubernetes && cluster.kubernetes.checkFiles;
+  const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isRequired, context.signal, files?.flagFiles);
+  if (gap !== undefined) warn(gap.code, gap.message);
+  if (!isKubernetes) return undefined;
+
+  const { findRequirements } = await import('../kubernetes/requirements.ts');
+  return findRequirements(attempt, { cluster, urls: clientUrlsOf(run), files, scratchDirectory: directory, context, warn });
+}
+
+function clientUrlsOf({ access, view }: SnapshotRun): string[] {
+  const probed = view.members.flatMap(({ askedAt }) => askedAt ?? []);
+  return [...access.endpoints, ...probed];
+}

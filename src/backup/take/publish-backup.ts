@@ -1,0 +1,169 @@
+/** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
+import { createHash, randomBytes } from 'node:crypto';
+import { writeAcceptance } from '../../catalog/facts.ts';
+import { hex } from '../../etcd/ids.ts';
+import { FACT_SCHEMA } from '../../format/facts.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Acceptance, Manifest } from '../../format/types.ts';
+import { targetStoresOf } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { command } from '../../util/quote.ts';
+import { toolName } from '../../version.ts';
+import type { BackupFiles } from '../files/files.ts';
+import { type BackupResult, type CheckedSnapshot, composeManifest, resultOf } from './manifest.ts';
+import { publishEach } from './publish.ts';
+import { uploadToRecovered } from './recovered-stores.ts';
+import type { StoreResult } from './uploads.ts';
+import { recordSlot } from './already-taken.ts';
+import type { SnapshotRun } from './backup-run.ts';
+import type { StoreSpace } from './space.ts';
+import { generationsOutlivedBy } from '../../catalog/history/running.ts';
+import { describePolicy } from '../../retention/rules.ts';
+import { rulesByStore } from '../../retention/stores.ts';
+
+export interface UnpublishedBackup {
+  readonly manifest: Manifest;
+  /** Undefined if the backup is not signed. */
+  readonly signer: Signer | undefined;
+  /** The key of the data object. */
+  readonly key: string;
+  readonly snapshot: CheckedSnapshot;
+  readonly files: BackupFiles | undefined;
+}
+
+export interface PublishedBackup {
+  readonly result: BackupResult;
+  /** The facts about generations that were stored with the backup. */
+  readonly acceptances: readonly Acceptance[];
+}
+
+export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSnapshot): Manifest {
+  const { request, cluster, view } = run;
+  const { logger } = run.context;
+  warnOfUnclearIdentity(run, snapshot);
+  const { head, encoded, streamMs } = snapshot.streamed.attempt;
+  logger.info({ revision: String(head.revision), bytes: encoded.plainBytes, streamMs: Math.round(streamMs) }, LOG_MESSAGES.snapshotChecked);
+  const manifest = composeManifest(snapshot, {
+    id,
+    cluster: cluster.name,
+    startedAt: run.startedAt,
+    label: request.label ?? cluster.backup.label,
+    totalMs: performance.now() - run.startedMs,
+    stores: targetStoresOf(cluster),
+    retention: rulesDigestOf(cluster),
+    warnings: run.warnings,
+    voters: view.listed === undefined ? undefined : view.voters,
+  });
+  if (manifest.suspect !== undefined) logger.error({ id, reason: manifest.suspect }, 'the backup is suspect');
+  return manifest;
+}
+
+function rulesDigestOf({ retention, changes }: SnapshotRun['cluster']): string {
+  const rules = JSON.stringify([describePolicy(retention), rulesByStore(retention), changes.keepMs]);
+  return createHash('sha256').update(rules).digest('hex').slice(0, 8);
+}
+
+function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: CheckedSnapshot): void {
+  const { uncertainty } = assignment;
+  if (uncertainty !== undefined) {
+    const accept = command('etcd-warden', 'accept-cluster', '--cluster', run.cluster.name);
+    run.warn(
+      'history-unclear',
+      `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
+    );
+  }
+  for (const clone of generationsOutlivedBy(run.catalog, assignment.lineage))
+    run.warn(
+      'other-cluster',
+      `another cluster (${clone.clusterId}) has stored backups under this name since ${clone.firstId}; they are now used only by their ID`,
+    );
+  const { clusterId } = streamed.candidate.status;
+  const { clusterIdAtEnd } = streamed;
+  if (clusterIdAtEnd !== clusterId)
+    run.warn('cluster-id-changed', `the cluster ID changed during the stream, from ${hex(clusterId)} to ${hex(clusterIdAtEnd)}`);
+}
+
+/**
+ * Releases the cluster lock as soon as one store has the backup.
+ * @throws WardenError when no store has the backup
+ */
+export async function publishBackup(run: SnapshotRun, backup: UnpublishedBackup, space: StoreSpace): Promise<PublishedBackup> {
+  const { manifest, snapshot, files } = backup;
+  const acceptances = generationFactsOf(backup, run.catalog, run.context.now());
+  const [stores] = await Promise.all([publishOnStores(run, backup, acceptances, space), files?.storeSeparately()]);
+
+  const result = resultOf(manifest, snapshot, stores, performance.now() - run.startedMs, files?.result());
+  const { id, revision, outcome, storedBytes, durationMs } = result;
+  const provedBy = manifest.proof?.members;
+  run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy }, LOG_MESSAGES.backupPublished);
+  return { result, acceptances };
+}
+
+async function publishOnStores(
+  run: SnapshotRun,
+  backup: UnpublishedBackup,
+  acceptances: readonly Acceptance[],
+  space: StoreSpace,
+): Promise<StoreResult[]> {
+  const { destinations } = run;
+  const { signal, logger, progress, yieldSignal } = run.context;
+  const { manifest, signer, key, files } = backup;
+  const { uploads, uploadTo, encoded } = backup.snapshot.streamed.attempt;
+  progress({ step: 'publish', message: 'waiting for the stores' });
+
+  // Poll the stores that were unavailable, until one store has the backup or all uploads have ended.
+  const stopPolling = new AbortController();
+  void Promise.all(uploads).then(() => stopPolling.abort());
+  const lateUploads = uploadToRecovered(destinations.unavailable, uploadTo, {
+    neededBytes: encoded.storedBytes,
+    stopSignal: AbortSignal.any([stopPolling.signal, signal]),
+  });
+
+  const published = await publishEach([...uploads, ...lateUploads], {
+    manifest,
+    signer,
+    key,
+    stores: run.stores,
+    logger,
+    signal,
+    progress,
+    async beforeManifest(store) {
+      await files?.storeOn(store);
+      // A crash before the manifest is written is harmless: the acceptance of a lineage without backups has no effect.
+      for (const acceptance of acceptances) await storeAcceptance(run, store, acceptance, signer);
+    },
+    freeUpSpace: space.canFreeUp ? space.freeUpAfterFailedWrite.bind(space) : undefined,
+    uploadTo,
+    dropped: destinations.unavailable.map(({ store }) => store),
+    async onFirstPublished() {
+      stopPolling.abort();
+      await recordSlot(run, manifest.id);
+      // From here on only the stores are busy, so other jobs may use the members.
+      await run.lock.release();
+    },
+    deadlineMs: run.deadlineMs,
+    yieldSignal,
+    startedMs: run.startedMs,
+  });
+  // If the caller has aborted this run, throw, although the published copies stay. If the backup has timed out
+  // instead, the result reports which stores have it.
+  run.callerSignal.throwIfAborted();
+  return destinations.results(published);
+}
+
+/** Records the clones that this backup reveals, and the generation that the caller accepts with it. */
+function generationFactsOf({ manifest, snapshot }: UnpublishedBackup, catalog: SnapshotRun['catalog'], now: Date): Acceptance[] {
+  const common = { schema: FACT_SCHEMA, time: now.toISOString(), tool: toolName, backup: manifest.id };
+  const clones = generationsOutlivedBy(catalog, manifest.lineage);
+  const facts = clones.map(({ lineage, clusterId }): Acceptance => ({ ...common, kind: 'clone', lineage, clusterId }));
+  const reason = snapshot.assignment.accepts;
+  if (reason !== undefined) facts.push({ ...common, kind: 'accept', lineage: manifest.lineage, clusterId: manifest.clusterId, reason });
+  return facts;
+}
+
+async function storeAcceptance(run: SnapshotRun, store: Store, acceptance: Acceptance, signer: Signer | undefined): Promise<void> {
+  const { schema: _schema, time, tool, ...fields } = acceptance;
+  const options = { tool, now: new Date(time), random: randomBytes, signal: run.context.signal, signer };
+  await writeAcceptance([store], run.cluster.name, fields, options);
+}

@@ -1,0 +1,109 @@
+/**
+ * The phases of one backup of one cluster, in order. An incomplete backup is never visible in a store, because the data
+ * is written first, then the acceptance of a new generation, and the manifest last.
+ */
+import { randomBytes } from 'node:crypto';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { WardenError } from '../../errors.ts';
+import { newId } from '../../format/ids.ts';
+import type { Store } from '../../store/types.ts';
+import type { BackupFiles } from '../files/files.ts';
+import { skippedResult } from './manifest.ts';
+import type { StreamedSnapshot } from './member-snapshot.ts';
+import { isSlotServed, reuseConcurrentBackup } from './already-taken.ts';
+import { type BackupHooks, type BackupRequest, type BackupRun, openRun, type SnapshotRun, type TakenBackup } from './backup-run.ts';
+import { buildKeyIndex } from './build-index.ts';
+import { finishChecks, startChecks } from './checks.ts';
+import { startReadingHostFiles } from './host-files.ts';
+import { chooseLineage } from './lineage.ts';
+import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
+import { probeAgainIfStale, probeAndLock } from './lock.ts';
+import { openSigner, warnOfLessProtection } from './protection.ts';
+import { buildManifest, publishBackup } from './publish-backup.ts';
+import { chooseSources, receiveFromAnyMember } from './receive.ts';
+import { StoreSpace } from './space.ts';
+import { prepareTarget } from './target.ts';
+
+/** @throws WardenError when no store has the backup */
+export async function takeBackup(
+  request: BackupRequest,
+  stores: readonly Store[],
+  context: JobContext,
+  hooks: BackupHooks,
+): Promise<TakenBackup> {
+  const run = openRun(request, stores, context, hooks);
+  try {
+    return await lockAndBackUp(run);
+  } catch (error) {
+    const hasTimedOut = run.timeoutSignal.aborted && !run.callerSignal.aborted;
+    throw hasTimedOut ? timeoutError(run.cluster, error) : error;
+  } finally {
+    await run.coordination?.close();
+  }
+}
+
+/** Decides whether a new snapshot is needed, and then takes it. */
+async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
+  const { cluster, lock, context } = run;
+  try {
+    const initialView = await probeAndLock(run);
+    // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
+    const listed = await listStores(run, initialView);
+    warnIfSuperseded(run, listed, initialView);
+    // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
+    const view = await probeAgainIfStale(run, listed, initialView);
+    const { catalog, assignment } = await chooseLineage(run, listed, view);
+
+    if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
+    const reused = reuseConcurrentBackup(run, assignment, initialView);
+    if (reused !== undefined) return { result: reused, catalog };
+
+    await run.hooks.afterListing?.(catalog);
+    const signal = AbortSignal.any([context.signal, lock.signal]);
+    const snapshotRun = { ...run, view, catalog, assignment, context: { ...context, signal } };
+    const space = new StoreSpace(snapshotRun);
+    return await space.guard(() => snapshotAndPublish(snapshotRun, space));
+  } finally {
+    // A published backup has released the lock already.
+    await lock.release();
+  }
+}
+
+async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<TakenBackup> {
+  const id = newId(run.startedAt, randomBytes);
+  const sources = chooseSources(run);
+  const target = await prepareTarget(run, id, sources.candidates, space);
+  const checks = await startChecks(run, sources.sides, target.spoolDirectory);
+  let files: BackupFiles | undefined;
+  let streamed: StreamedSnapshot | undefined;
+  try {
+    files = await startReadingHostFiles(run, id);
+    // The uploads run during the stream, and complete only if the snapshot is accepted.
+    streamed = await receiveFromAnyMember(run, sources.candidates, target, checks);
+    // A failed proof does not discard the backup, which may be the only copy. The manifest records the verdict.
+    const snapshot = await finishChecks(run, checks, { id, streamed, files });
+
+    const signer = openSigner(run);
+    warnOfLessProtection(run, signer, snapshot.files);
+    await space.warnIfFilling(streamed.attempt.encoded);
+    const manifest = buildManifest(run, id, snapshot);
+    const backup = { manifest, signer, key: target.key, snapshot, files };
+    const published = await publishBackup(run, backup, space);
+
+    await buildKeyIndex(run, manifest, streamed.attempt, published.result.stores);
+    const catalog = space.mayHaveRemovedBackups ? undefined : catalogForRetention(run, backup, published);
+    return { result: published.result, catalog };
+  } finally {
+    checks.proof.close();
+    await files?.close();
+    await streamed?.attempt.dispose();
+  }
+}
+
+function timeoutError({ name, backup }: ClusterConfig, cause: unknown): WardenError {
+  return new WardenError('timeout', `the backup of ${name} timed out after ${backup.timeoutMs / 1000} s`, {
+    hint: 'find the slow step in the log, or increase backup.timeout',
+    cause,
+  });
+}

@@ -1,0 +1,51 @@
+/** Prepares the stores and the spool that a snapshot is written to. */
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import type { Candidate } from '../../etcd/types.ts';
+import { dataKey } from '../../format/object-keys.ts';
+import { READABLE } from '../../store/local/network-share.ts';
+import type { SnapshotTarget } from './member-snapshot.ts';
+import { checkSpool, neededBytes, prepareSpoolDirectory } from './spool-directory.ts';
+import type { SnapshotRun } from './backup-run.ts';
+import { wantsKeyIndex } from './build-index.ts';
+import type { StoreSpace } from './space.ts';
+
+/** @throws WardenError if no store can accept the largest database of the candidates, or the spool cannot */
+export async function prepareTarget(
+  run: SnapshotRun,
+  id: string,
+  candidates: readonly Candidate[],
+  space: StoreSpace,
+): Promise<SnapshotTarget> {
+  const { cluster, destinations, assignment } = run;
+  const { config } = run.context;
+  const { recipients } = cluster.encryption;
+  const isEncrypted = recipients.length > 0;
+  const storedBytesOf = (plainBytes: number): number => neededBytes(plainBytes, assignment.parent?.manifest);
+  const largestDatabase = Math.max(0, ...candidates.map(({ status }) => status.dbSize));
+  const expectedBytes = storedBytesOf(largestDatabase);
+
+  await space.checkStores(expectedBytes);
+  // Only the daemon sets a deadline, and it copies the backup to slow stores later.
+  if (run.deadlineMs !== undefined) destinations.dropSlow(run.request.slowStores);
+  const stores = destinations.ready;
+  for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? [])) {
+    const isHarmless = code === READABLE && isEncrypted;
+    if (!isHarmless) run.warn(code, message);
+  }
+
+  const spoolDirectory = await prepareSpoolDirectory(destinations.responsive, config.stateDir);
+  const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);
+  return {
+    access: run.access,
+    key: dataKey(cluster.name, id, isEncrypted ? 'age' : 'none'),
+    spoolDirectory,
+    stores,
+    recipients,
+    indexScratch: wantsKeyIndex(run) ? { directory: scratchDirectory(config), maxBytes: spareBytes } : undefined,
+    maxRate: cluster.backup.maxRate,
+    async requireSpace(plainBytes) {
+      await checkSpool(spoolDirectory, storedBytesOf(plainBytes));
+    },
+    warn: run.warn,
+  };
+}

@@ -1,0 +1,40 @@
+/** Decides which backups may be chosen without their ID. Pure. */
+import { isImported, type Backup, type Catalog } from './types.ts';
+
+/** @returns why the backup is used only when specified by ID; undefined for a good backup */
+export function defectOf(backup: Backup): string | undefined {
+  if (isImported(backup)) return 'it was imported';
+  if (backup.clone === true) return `it is from a clone (cluster ${backup.manifest.clusterId}), beside which the original kept running`;
+  if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
+  if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
+  if (backup.emptiedAfter !== undefined) return `its cluster had lost the data of backup ${backup.emptiedAfter}`;
+  if (backup.behind !== undefined)
+    return `its revision ${backup.manifest.revision} is lower than that of the earlier backup ${backup.behind}`;
+  if (backup.copies.some(({ verified }) => verified)) return undefined;
+  if (backup.manifestsDiffer === true) return 'its manifest differs between the stores';
+  const failed = backup.copies.find(({ check }) => check?.outcome === 'failed')?.check;
+  if (failed !== undefined) return `its verification failed${failed.reason === undefined ? '' : `: ${failed.reason}`}`;
+  return isComplete(backup) ? 'it was never verified' : 'no store has a complete copy of it';
+}
+
+export function isEligible(backup: Backup): boolean {
+  return defectOf(backup) === undefined;
+}
+
+/**
+ * Returns the backup that guards compare a cluster with. A schedule backs up whatever runs at the endpoints, so the
+ * backup of an unaccepted cluster is no evidence that this cluster is the right one.
+ */
+export function newestAcceptedBackup(catalog: Pick<Catalog, 'backups' | 'generations'>): Backup | undefined {
+  return acceptedBackups(catalog).findLast(isEligible);
+}
+
+export function acceptedBackups({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup[] {
+  const unaccepted = new Set(generations.filter(({ accepted }) => !accepted).map(({ lineage }) => lineage));
+  return backups.filter(({ manifest }) => !unaccepted.has(manifest.lineage));
+}
+
+/** Whether some store lists all files of the backup. The files may still be damaged. */
+export function isComplete({ copies }: Backup): boolean {
+  return copies.some(({ manifest, data }) => manifest === 'present' && data === 'present');
+}

@@ -1,0 +1,156 @@
+/** Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing. */
+import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
+import { readTrustedCatalog } from '../../catalog/load.ts';
+import type { Catalog, Generation } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import type { Acceptance } from '../../format/types.ts';
+import type { LossAccount } from '../loss/account/types.ts';
+import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData } from '../loss/acceptance.ts';
+import { withStores } from '../../store/stores.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { detectNewHistory, type NewHistory } from '../../backup/take/running-cluster.ts';
+import { probeGeneration } from '../../changes/own-generation.ts';
+
+const PROBE_TIMEOUT_MS = 15_000;
+
+export interface AcceptanceRequest extends ListedStores {
+  /** False for the default endpoint, which may belong to any cluster. */
+  readonly hasNamedEndpoints: boolean;
+  readonly reason: string | undefined;
+}
+
+interface Recording {
+  /** What to write to the stores. */
+  readonly fact: Pick<Acceptance, 'kind' | 'lineage' | 'clusterId' | 'backup' | 'reason'>;
+  readonly loss: LossAccount;
+}
+
+export type AcceptancePlan =
+  /** The running cluster, which has no backup yet. */
+  | ({ readonly kind: 'running'; readonly next: NewHistory } & Recording)
+  /** The newest generation, with the backups that may not continue the ones before them. */
+  | ({ readonly kind: 'stored'; readonly uncertainIds: readonly string[] } & Recording)
+  | { readonly kind: 'nothing'; readonly probeFailure: Error | undefined };
+
+interface Running {
+  readonly view: ClusterView;
+  readonly access: ClusterAccess;
+}
+
+type Probe =
+  /** `next` is the history that the next backup will start, if that is not accepted. */
+  ({ readonly kind: 'running'; readonly next: NewHistory | undefined } & Running) | { readonly kind: 'unknown'; readonly failure?: Error };
+
+/** @throws WardenError `nothing-found` without a backup */
+export function newestGenerationOf(catalog: Catalog): Generation {
+  const generation = generationFor(catalog, undefined);
+  if (generation === undefined) throw noBackupError(catalog);
+  return generation;
+}
+
+/** Beside a clone, the endpoints decide which generation is accepted. */
+export async function withGenerationToAccept(catalog: Catalog, context: JobContext): Promise<Catalog> {
+  return catalog.generations.some(({ clone }) => clone === true) ? probeGeneration(catalog, context) : catalog;
+}
+
+export function areBackupsAccepted(catalog: Catalog): boolean {
+  return newestGenerationOf(catalog).accepted && catalog.seams.every(({ accepted }) => accepted);
+}
+
+export async function planAcceptance(request: AcceptanceRequest, context: JobContext): Promise<AcceptancePlan> {
+  const { catalog } = request;
+  const isAccepted = areBackupsAccepted(catalog);
+  const probe = await probeRunningCluster(request, context);
+
+  if (probe.kind === 'running' && probe.next !== undefined) {
+    // An unaccepted generation can also belong to a different cluster whose backups were copied here.
+    const isOtherCluster = probe.next.clusterId !== newestGenerationOf(catalog).clusterId;
+    if (isAccepted || isOtherCluster) return runningPlanOf(request, probe.next, await readLoss(request, probe, context));
+  }
+  if (!isAccepted) return planStored(request, probe, context);
+  if (probe.kind === 'unknown') return { kind: 'nothing', probeFailure: probe.failure };
+  return planRollbackInChangeLog(request, probe, context);
+}
+
+/**
+ * Makes the account of the flag `--accept-cluster`.
+ * @returns undefined if the cluster or the stores cannot be read, which the backup reports itself
+ */
+export function readLossOfFlag(settings: ClusterConfig, context: JobContext): Promise<LossAccount | undefined> {
+  const { config, logger } = context;
+  const read = (signal: AbortSignal): Promise<LossAccount> =>
+    withStores(config, settings.backup.stores, logger, async (stores) => {
+      const limited = { ...context, signal };
+      const access = accessOf(settings);
+      const catalog = await readTrustedCatalog(stores, settings.name, limited);
+      const view = await probeCluster(access, { signal, logger });
+      return readLoss({ stores, catalog, settings }, { view, access }, limited);
+    });
+  return withTimeout(PROBE_TIMEOUT_MS, context.signal, read).catch(() => undefined);
+}
+
+/** The default endpoint is queried only if the stores leave nothing to accept. */
+async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: AcceptanceRequest, context: JobContext): Promise<Probe> {
+  const shouldProbe = hasNamedEndpoints || areBackupsAccepted(catalog);
+  if (settings === undefined || !shouldProbe) return { kind: 'unknown' };
+  const access = accessOf(settings);
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+  const now = context.now();
+  try {
+    const probed = await probeCluster(access, { signal, logger: context.logger });
+    const view = await confirmQuorum(access, probed, signal);
+    return { kind: 'running', view, access, next: await detectNewHistory(catalog, access, view, { signal, now }) };
+  } catch (error) {
+    context.signal.throwIfAborted();
+    return { kind: 'unknown', failure: asError(error) };
+  }
+}
+
+/** As after a restore, the generation gets its lineage only with its first backup. */
+function runningPlanOf({ reason }: AcceptanceRequest, next: NewHistory, loss: LossAccount): AcceptancePlan {
+  const fact = { kind: 'restore', lineage: IMPORTED_LINEAGE, clusterId: next.clusterId, reason: reason ?? next.reason } as const;
+  return { kind: 'running', next, fact, loss };
+}
+
+async function planStored(request: AcceptanceRequest, probe: Probe, context: JobContext): Promise<AcceptancePlan> {
+  const { catalog, reason } = request;
+  const { lineage, clusterId } = newestGenerationOf(catalog);
+  const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === lineage);
+  if (newest === undefined) throw noBackupError(catalog);
+  const uncertainIds = catalog.seams.filter(({ accepted }) => !accepted).map(({ id }) => id);
+  // A running cluster has far more records to compare than a manifest.
+  const loss =
+    probe.kind === 'running' && uncertainIds.length === 0
+      ? await readLoss(request, probe, context)
+      : await withStoredData(request, context, (stored) => readGenerationLoss(stored, newest, context.signal));
+  const fact = { kind: 'accept', lineage, clusterId, backup: newest.id, ...(reason !== undefined && { reason }) } as const;
+  return { kind: 'stored', uncertainIds, fact, loss };
+}
+
+/** A cluster that was rolled back to a state after its newest backup still continues that backup. */
+async function planRollbackInChangeLog(request: AcceptanceRequest, running: Running, context: JobContext): Promise<AcceptancePlan> {
+  const { catalog } = request;
+  const nothing = { kind: 'nothing', probeFailure: undefined } as const;
+  const clusterId = hex(running.view.clusterId);
+  const isComparable = running.view.quorum && clusterId === newestGenerationOf(catalog).clusterId;
+  if (!isComparable || announcedRestore(catalog, clusterId) !== undefined) return nothing;
+  const loss = await readLoss(request, running, context);
+  if (loss.verdict !== 'lost') return nothing;
+  return runningPlanOf(request, { clusterId, reason: 'it does not continue the change log' }, loss);
+}
+
+function readLoss(stores: ListedStores, { view, access }: Running, context: JobContext): Promise<LossAccount> {
+  return withStoredData(stores, context, (stored) => readRunningLoss(stored, view, access, context.signal));
+}
+
+function noBackupError({ cluster }: Catalog): WardenError {
+  return new WardenError('nothing-found', `there is no backup of ${cluster}`, { hint: 'the first backup does not need to be accepted' });
+}

@@ -1,0 +1,159 @@
+/** Builds a member's database with etcd's own tool: etcdutl, or etcdctl for 3.4. */
+import { spawn } from 'node:child_process';
+import { chmod, open, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { diskError } from '../../../archive/disk-errors.ts';
+import { withFile } from '../../../archive/file-access.ts';
+import { openBolt } from '../../../boltdb/bolt.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import { readHead } from '../../../mvcc/head.ts';
+import { removeTree } from '../../../store/local/directories.ts';
+import { measureDatabase } from '../database/measure.ts';
+import { withRepairs } from '../database/verified.ts';
+import type { Staging } from '../directory/staging.ts';
+import { initialClusterOf } from '../identity.ts';
+import { minimalEnvironment } from '../etcd-binaries.ts';
+import type { BuildRequest, BuiltDatabase, DatabaseRead, DatabaseSink, NewCluster, RestoreContext, RestoreSource } from '../types.ts';
+import { toolLimitation } from './choose.ts';
+
+const MAX_OUTPUT_BYTES = 16 * 1024;
+/** The tool copies the file, hashes it, and opens it three times. The timeout allows for that even on a slow disk. */
+const MIN_BYTES_PER_SECOND = 2 * 2 ** 20;
+const BASE_TIMEOUT_MS = 5 * 60_000;
+
+/**
+ * Writes only `staging.database`. The WAL is written natively for every member.
+ * @returns the reason if reading the full backup shows that the tool cannot build it
+ */
+export async function buildWithEtcdutl(
+  request: BuildRequest,
+  binary: string,
+  staging: Staging,
+  context: RestoreContext,
+): Promise<BuiltDatabase | string> {
+  const { cluster, source } = request;
+  const { signal, progress } = context;
+  const plain = join(staging.directory, 'snapshot.db');
+  const outputDir = join(staging.directory, 'made');
+  try {
+    const read = await writePlain(source, plain, context);
+    const limitation = toolLimitation({ ...request, kubernetes: false, alarms: await hasAlarms(plain, signal) });
+    if (limitation !== undefined) return limitation;
+    progress({ step: 'build', message: `running ${binary}`, totalBytes: read.databaseBytes });
+    await runTool(binary, argumentsFor(cluster, staging.location.target.member, plain, outputDir), read.databaseBytes, signal);
+    await rm(plain, { force: true });
+    await moveDatabase(join(outputDir, 'member', 'snap', 'db'), staging.database);
+    const repairs: string[] = [];
+    const measured = await measureDatabase(staging.database, cluster, context, (warning) => repairs.push(warning));
+    const lateLimitation = toolLimitation({ ...request, kubernetes: measured.kubernetes, alarms: false });
+    if (lateLimitation !== undefined) {
+      await rm(staging.database);
+      return lateLimitation;
+    }
+    return {
+      ...measured,
+      source: withRepairs(read, repairs),
+      builder: 'etcdutl',
+      raisedFrom: undefined,
+      droppedAlarms: 0,
+      orphanedLeases: 0,
+    };
+  } finally {
+    await rm(plain, { force: true });
+    await removeTree(outputDir);
+  }
+}
+
+function argumentsFor(cluster: NewCluster, name: string, plain: string, outputDir: string): readonly string[] {
+  return [
+    'snapshot',
+    'restore',
+    plain,
+    `--name=${name}`,
+    `--data-dir=${outputDir}`,
+    `--initial-cluster=${initialClusterOf(cluster)}`,
+    `--initial-cluster-token=${cluster.token}`,
+    `--initial-advertise-peer-urls=${cluster.members.find((member) => member.name === name)!.peerUrls.join(',')}`,
+  ];
+}
+
+async function runTool(path: string, args: readonly string[], bytes: number, signal: AbortSignal): Promise<void> {
+  const timeoutMs = BASE_TIMEOUT_MS + Math.ceil((bytes / MIN_BYTES_PER_SECOND) * 1000);
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const child = spawn(path, args, {
+    env: minimalEnvironment(),
+    stdio: ['ignore', 'pipe', 'pipe'],
+    killSignal: 'SIGKILL',
+    signal: AbortSignal.any([signal, timeout]),
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output = (output + text).slice(-MAX_OUTPUT_BYTES);
+    });
+  let failure: Error | undefined;
+  child.on('error', (error) => {
+    failure = error;
+  });
+  // A killed child emits `error` first. It can still write to the staging directory until `close`.
+  const code = await new Promise<number | string>((resolve) => {
+    child.once('close', (exit, killed) => resolve(exit ?? killed ?? 'an unknown signal'));
+  });
+  if (signal.aborted) throw asError(signal.reason);
+  const hint = 'use --builder native';
+  if (timeout.aborted) throw new WardenError('timeout', `${path} did not finish within ${timeoutMs} ms and was killed`, { hint });
+  if (code === 0 && failure === undefined) return;
+  throw new WardenError('failed', `${path} failed: ${failure?.message ?? lastLine(output)} (${code})`, { hint, cause: failure });
+}
+
+function lastLine(output: string): string {
+  const lines = output.split('\n').filter((line) => line.trim() !== '');
+  return lines.findLast((line) => line.startsWith('Error')) ?? lines.at(-1) ?? 'no output';
+}
+
+async function moveDatabase(from: string, to: string): Promise<void> {
+  try {
+    await rename(from, to);
+    await chmod(to, 0o600);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT')
+      throw new WardenError('failed', `the tool reported success, but did not create ${from}`);
+    throw await diskError(error, 'move the database from', from, 0);
+  }
+}
+
+/** Writes the database followed by its SHA-256, which the tool checks. The source itself may have no trailer. */
+async function writePlain(source: RestoreSource, path: string, { signal, progress }: RestoreContext): Promise<DatabaseRead> {
+  const { databaseBytes, name } = source;
+  const handle = await open(path, 'ax', 0o600).catch(async (error: unknown) => {
+    throw await diskError(error, 'create', path, databaseBytes);
+  });
+  let length = 0;
+  async function append(block: Buffer): Promise<void> {
+    await handle.appendFile(block).catch(async (error: unknown) => {
+      throw await diskError(error, 'write', path, Math.max(0, databaseBytes - length));
+    });
+    length += block.length;
+  }
+  try {
+    const sink: DatabaseSink = {
+      async write(block) {
+        await append(block);
+        progress({ step: 'read', bytes: length, totalBytes: databaseBytes, subject: name });
+      },
+      async restart() {
+        length = 0;
+        await handle.truncate(0);
+      },
+    };
+    const read = await source.readInto(sink, signal);
+    await append(Buffer.from(read.databaseSha256, 'hex'));
+    return read;
+  } finally {
+    await handle.close();
+  }
+}
+
+function hasAlarms(path: string, signal: AbortSignal): Promise<boolean> {
+  return withFile(path, async (file) => (await readHead(await openBolt(file, signal), signal)).alarms.length > 0);
+}

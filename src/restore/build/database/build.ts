@@ -1,0 +1,80 @@
+/**
+ * Builds the database of a restored cluster without etcdutl. Usually the bytes are copied and a few buckets are
+ * replaced. The database is rewritten if records are excluded.
+ */
+import { editBuckets } from '../../../boltdb/write/edit.ts';
+import { refused } from '../../../errors.ts';
+import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '../types.ts';
+import { clusterEdits, requireStartable } from './cluster.ts';
+import { createDatabaseFile, HOST_ORDER, type DatabaseFile } from './file.ts';
+import { computeStats } from './measure.ts';
+import { mustCompact, bumpedRevision } from './revision-bump.ts';
+import { rewrite } from './rewrite.ts';
+import { withVerified } from './verified.ts';
+
+/**
+ * Resolves when the database is complete, proved and synced. A failure leaves no file behind.
+ * @throws WardenError the errors of the source; `bolt-damaged`, `not-etcd`, `history-broken`, `verification-failed` for a bad source;
+ *   `newer-schema`, `refused`, `revision-compacted`, `revision-future`, `usage` for an impossible request; `disk-full`, `disk-failed`
+ */
+export async function buildDatabase(request: DatabaseRequest, context: RestoreContext): Promise<BuiltDatabase> {
+  const file = await createDatabaseFile(request.path, request.source.databaseBytes);
+  try {
+    const built = needsRewriting(request.content) ? await rewrite(request, file, context) : await copy(request, file, context);
+    context.signal.throwIfAborted();
+    await file.finish();
+    return built;
+  } catch (error) {
+    await file.discard();
+    throw error;
+  }
+}
+
+/**
+ * The number of blocks (8 MiB in total) that may wait for the disk while the next blocks are decoded and scanned. A
+ * disk occasionally takes ten times as long for a block. With 3 blocks ahead, both CPUs were idle a third of the time,
+ * and with 8 a tenth.
+ */
+const WRITES_AHEAD = 8;
+
+function needsRewriting(content: Content): boolean {
+  const { revision, only, without, defragmented } = content;
+  return revision !== undefined || only.length > 0 || without.length > 0 || defragmented || mustCompact(content);
+}
+
+async function copy(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
+  const { source, cluster, content, minor, scratchDirectory } = request;
+  const { signal, progress } = context;
+  const plain = {
+    ahead: WRITES_AHEAD,
+    anyOrder: true,
+    write: file.write.bind(file),
+    clear: () => file.truncate(0),
+    access: (size: number) => file.access(size),
+  };
+  return await withVerified({ source, file: plain, scratchDirectory }, context, async ({ read, db, scanned }) => {
+    const { head, kubernetes } = scanned;
+    const order = db.meta.order.name;
+    if (order !== HOST_ORDER)
+      throw refused(
+        `the snapshot was written on a ${order} host, but this host is ${HOST_ORDER}`,
+        '`--defragmented` rewrites the database in the byte order of this host',
+      );
+    await requireStartable(db, head, request, signal);
+    const bumped = bumpedRevision(head.revision, content, kubernetes);
+    const stats = await computeStats(scanned, bumped, signal);
+    progress({ step: 'build', message: `writing the members into ${request.path}` });
+    const edits = await clusterEdits(db, { cluster, minor, compacted: bumped }, signal);
+    const { bytes } = await editBuckets(file.access(read.databaseBytes), edits, file, signal);
+    await file.truncate(bytes);
+    return {
+      ...stats,
+      source: read,
+      bytes,
+      raisedFrom: bumped === undefined ? undefined : head.revision,
+      droppedAlarms: head.alarms.length,
+      orphanedLeases: 0,
+      builder: 'native',
+    };
+  });
+}

@@ -1,0 +1,157 @@
+/**
+ * Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a
+ * scratch file and proved there. Then its records are copied in order.
+ */
+import type { RandomAccess } from '../../../boltdb/random-access.ts';
+import { createBoltWriter } from '../../../boltdb/write/writer.ts';
+import { refused, WardenError } from '../../../errors.ts';
+import { displayKey } from '../../../inspect/display/text.ts';
+import { inspectScratch } from '../../../inspect/scratch.ts';
+import { copyBucket } from '../../../mvcc/copy-bucket.ts';
+import type { Scratch, ScratchFile } from '../../../mvcc/scratch.ts';
+import { release } from '../../../store/release-buffer.ts';
+import type { BuiltDatabase, DatabaseRequest, RestoreContext } from '../types.ts';
+import { clusterEdits, requireStartable } from './cluster.ts';
+import { HOST_ORDER, type DatabaseFile } from './file.ts';
+import { scanDatabaseFile, computeStats, type DatabaseStats } from './measure.ts';
+import { bumpedRevision } from './revision-bump.ts';
+import { copyRecords, countOrphans, selectionOf, type CopiedRecords } from './records.ts';
+import { type PlainFile, type Verified, withVerified } from './verified.ts';
+
+export async function rewrite(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
+  const { source, scratchDirectory } = request;
+  const plain = await createPlainScratch(inspectScratch(scratchDirectory, source));
+  try {
+    return await withVerified({ source, file: plain, scratchDirectory }, context, (verified) =>
+      build(request, verified, { file, read: plain.read }, context),
+    );
+  } finally {
+    await plain.close();
+  }
+}
+
+/** The number of blocks that may wait for the disk while the next blocks are decoded and scanned. */
+const WRITES_AHEAD = 3;
+
+type Read = (offset: number, length: number) => Promise<Buffer>;
+
+async function build(
+  request: DatabaseRequest,
+  verified: Verified,
+  { file, read }: { readonly file: DatabaseFile; readonly read: Read },
+  context: RestoreContext,
+): Promise<BuiltDatabase> {
+  const { path, cluster, content, minor, scratchDirectory } = request;
+  const { signal, progress } = context;
+  const { db, scanned } = verified;
+  const { head } = scanned;
+  await requireStartable(db, head, request, signal);
+  const selection = selectionOf(content, head);
+  const orphanedLeases = content.revision === undefined ? 0 : await countOrphans(verified, selection, signal);
+
+  const writer = createBoltWriter(file, { pageSize: db.meta.pageSize, order: HOST_ORDER, signal });
+  let bytes: number;
+  let bumped: bigint | undefined;
+  let copied: CopiedRecords;
+  try {
+    const onRecords = (count: number): void =>
+      progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: scanned.recordCount });
+    copied = await copyRecords(verified, selection, writer, { read, signal, onRecords });
+    if (copied.count === 0 && selection.only.length > 0) throw noKeysLeftError(selection.only);
+    bumped = bumpedRevision(selection.revision, content, copied.kubernetes);
+    // Without history, the restored revision is the oldest one that clients can read.
+    const compacted = bumped ?? (selection.live ? selection.revision : undefined);
+    const edits = await clusterEdits(db, { cluster, minor, compacted }, signal);
+    for (const { name, entries } of edits) await writer.smallBucket(name, entries);
+    const done = new Set(['key', ...edits.map(({ name }) => name)]);
+    for (const name of await db.bucketKeys(signal)) if (!done.has(name.toString())) await copyBucket(writer, db, name, signal);
+    bytes = await writer.finish();
+  } catch (error) {
+    await writer.settle();
+    throw error;
+  }
+
+  let stats: DatabaseStats;
+  if (selection.everything) {
+    if (copied.hash !== (await scanned.hashKv(-1n, signal)))
+      throw new WardenError('changed-meanwhile', 'the records in the new database differ from those that were verified', {
+        hint: `the disk of ${scratchDirectory} returned different data than was written to it: check the kernel log, and do not trust this disk`,
+      });
+    stats = await computeStats(scanned, bumped, signal);
+  } else if (selection.live) {
+    // Every copied record is the last change of its key, so the sum over all of them is HashKV (mvcc/hash-kv.ts).
+    const revision = bumped ?? selection.revision;
+    stats = { revision, compactRevision: revision, hash: copied.hash, keyCount: copied.count, kubernetes: copied.kubernetes };
+  } else {
+    const onBytes = (done: number): void => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes });
+    stats = await scanDatabaseFile(file.access(bytes), { scratchDirectory, encrypted: request.source.encrypted, signal, onBytes });
+  }
+  return {
+    ...stats,
+    source: verified.read,
+    bytes,
+    raisedFrom: bumped === undefined ? undefined : selection.revision,
+    droppedAlarms: head.alarms.length,
+    orphanedLeases,
+    unmatched: copied.unmatched,
+    builder: 'native',
+  };
+}
+
+function noKeysLeftError(only: readonly Buffer[]): WardenError {
+  const names = only.map(displayKey);
+  const [bare] = names.filter((name) => !name.startsWith('/'));
+  return refused(
+    `no key is left to restore: none starts with ${names.join(' or ')}`,
+    bare === undefined
+      ? '`etcd-warden keys latest` lists the keys of a backup'
+      : `most keys start with a slash: try --only /${bare}, or list them with \`etcd-warden keys latest\``,
+  );
+}
+
+export interface PlainScratch extends PlainFile {
+  readonly read: Read;
+  close(): Promise<void>;
+}
+
+/** A scratch file for the plain bytes of a database. */
+export async function createPlainScratch(scratch: Scratch): Promise<PlainScratch> {
+  let file: ScratchFile = await scratch.create();
+  const read: Read = (offset, length) => file.read(offset, length);
+  return {
+    ahead: WRITES_AHEAD,
+    write: (_offset, bytes) => file.append(bytes),
+    async clear() {
+      await file.close();
+      file = await scratch.create();
+    },
+    read,
+    access: (size) => readAhead({ size, read }),
+    close: () => file.close(),
+  };
+}
+
+/** Most record leaves are adjacent, and reading a megabyte costs as much as reading a few pages. */
+const SEQUENTIAL_BYTES = 2 ** 20;
+/** The read size after a seek: one page, and usually its overflow pages. */
+const SEEK_BYTES = 2 ** 15;
+
+/** Adds read-ahead for reading a database in tree order. A buffer is valid only until the next read. */
+export function readAhead(inner: RandomAccess): RandomAccess {
+  let from = 0;
+  let held: Buffer = Buffer.alloc(0);
+  return {
+    size: inner.size,
+    async read(offset, length, signal) {
+      const at = offset - from;
+      if (at >= 0 && at + length <= held.length) return held.subarray(at, at + length);
+      signal?.throwIfAborted();
+      const sequential = at >= 0 && at <= held.length + SEEK_BYTES;
+      const wanted = Math.max(length, sequential ? SEQUENTIAL_BYTES : SEEK_BYTES);
+      release(held); // a buffer is valid only until the next read
+      held = await inner.read(offset, Math.max(length, Math.min(wanted, inner.size - offset)));
+      from = offset;
+      return held.subarray(0, length);
+    },
+  };
+}

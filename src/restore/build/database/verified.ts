@@ -1,0 +1,126 @@
+/** Reads a source once, writes its bytes to a file, and scans them in passing as thoroughly as `verify --level proved`. */
+import { randomInt } from 'node:crypto';
+import { createSweeper } from '../../../archive/free-memory.ts';
+import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
+import type { RandomAccess } from '../../../boltdb/random-access.ts';
+import { WardenError } from '../../../errors.ts';
+import { isComparable } from '../../../format/proof.ts';
+import { inspectScratch } from '../../../inspect/scratch.ts';
+import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
+import { hashKv } from '../../../mvcc/hash-kv.ts';
+import { openRecords } from '../../../mvcc/records.ts';
+import type { Scratch } from '../../../mvcc/scratch.ts';
+import { buildAndRead } from './in-place.ts';
+import type { DatabaseRead, RestoreContext, RestoreSource } from '../types.ts';
+
+export interface PlainFile {
+  readonly ahead?: number;
+  /** `write` accepts any offset, and `access` returns a new buffer for each read. */
+  readonly anyOrder?: boolean;
+  write(offset: number, bytes: Buffer): Promise<void>;
+  clear(): Promise<void>;
+  access(size: number): RandomAccess;
+}
+
+export interface Verified {
+  readonly read: DatabaseRead;
+  readonly db: Bolt;
+  readonly scanned: IntegrityScanResult;
+  readonly scratch: Scratch;
+}
+
+/**
+ * The source checks length and SHA-256. This function checks pages, records and history, and compares HashKV with the
+ * hash that the members reported.
+ * @param use may use the verified database only until it resolves
+ * @throws WardenError the errors of the source and of the integrity scan; `verification-failed` if the content does not
+ *   match what was recorded
+ */
+export async function withVerified<Result>(
+  { source, file, scratchDirectory }: { readonly source: RestoreSource; readonly file: PlainFile; readonly scratchDirectory: string },
+  context: RestoreContext,
+  use: (verified: Verified) => Promise<Result>,
+): Promise<Result> {
+  const { signal, progress } = context;
+  const scratch = inspectScratch(scratchDirectory, { encrypted: source.encrypted });
+  const repairs: string[] = [];
+  const onCleared = (warning: string): void => void repairs.push(warning);
+  const startScan = (): Promise<IntegrityScan> =>
+    createIntegrityScan({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity), onCleared });
+  const sweep = createSweeper();
+  let scan = await startScan();
+  try {
+    let at = 0;
+    const onBlock = (block: Buffer): void => scan.write(block);
+    const build = file.anyOrder === true ? source.buildInto : undefined;
+    const readInto = (): Promise<DatabaseRead> =>
+      source.readInto(
+        {
+          ahead: file.ahead,
+          write(block) {
+            const writing = file.write(at, block);
+            at += block.length;
+            scan.write(block);
+            return writing;
+          },
+          async restart() {
+            await scan.close();
+            scan = await startScan();
+            at = 0;
+            await file.clear();
+          },
+        },
+        signal,
+      );
+    const read = build === undefined ? await readInto() : await buildAndRead(build, file, onBlock, signal);
+    progress({ step: 'check', message: `proving ${source.name}` });
+    const scanned = await scan.finish(file.access(read.databaseBytes), signal);
+    // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
+    const verified = { read: withRepairs(read, repairs), db: await openBolt(file.access(read.databaseBytes), signal), scanned, scratch };
+    await compareWithMembers(source, verified, signal);
+    return await use(verified);
+  } finally {
+    await scan.close();
+  }
+}
+
+/** A copy keeps the layout of a repaired page, which a new backup does not accept. */
+export function withRepairs(read: DatabaseRead, repairs: readonly string[]): DatabaseRead {
+  if (repairs.length === 0) return read;
+  return { ...read, doubts: [...(read.doubts ?? []), ...repairs, 'defragment the new cluster, or its backups may be marked as suspect'] };
+}
+
+async function compareWithMembers(
+  { name, proof, backup }: RestoreSource,
+  { scanned, db, scratch }: Verified,
+  signal: AbortSignal,
+): Promise<void> {
+  const { head, keyCount } = scanned;
+  const manifest = backup?.manifest;
+  // The source also relied on the manifest's compact revision when it decided which hashes to compute.
+  for (const [what, found, expected] of [
+    ['revision', head.revision, manifest?.revision],
+    ['compact revision', head.compactRevision, manifest?.compactRevision],
+    ['number of keys', keyCount, manifest?.keyCount],
+  ] as const)
+    if (expected !== undefined && String(found) !== String(expected))
+      throw mismatchError(`the ${what} of ${name} is ${found}, but its manifest says ${expected}`);
+  if (proof === undefined) return;
+  const compactRevision = BigInt(proof.compactRevision);
+  if (!isComparable(proof, head) || (await scanned.hashKv(compactRevision, signal)) === proof.hash) return;
+  // The integrity scan distinguishes keys by seeded digests. Recompute the hash with a different seed, in case two keys collided.
+  const { revision, compactionFinished } = head;
+  const options = { revision, compactRevision, compactionFinished, scratch, seed: randomInt(2 ** 32), signal };
+  const hash = await hashKv(await openRecords(db, signal), options);
+  if (hash !== proof.hash)
+    throw mismatchError(
+      `HashKV of ${name} at revision ${proof.revision} with compact revision ${proof.compactRevision} is ${hash}, but ${proof.members.join(', ')} reported ${proof.hash}`,
+    );
+}
+
+function mismatchError(message: string): WardenError {
+  return new WardenError('verification-failed', message, {
+    hint: "restore another backup: this backup does not match its cluster's data",
+  });
+}

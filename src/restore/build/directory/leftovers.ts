@@ -1,0 +1,92 @@
+/**
+ * Removes the leftovers of a killed restore: its staging directories, and a half-published pair of data and WAL
+ * directories. Both carry the name of the process that created them. publish.ts describes the pair and its blocker
+ * file.
+ */
+import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { removeTree, syncDirectory } from '../../../store/local/directories.ts';
+import { isAbandoned } from '../../../store/temporary-files.ts';
+import { BLOCKER, stagingName, type Directory, type TargetLocation } from './location.ts';
+
+/** The content of the file that prevents etcd from starting on an unfinished pair. */
+export interface Blocker {
+  /** `temporaryName()` of the process that publishes the pair. */
+  readonly writer: string;
+  /** The data directory of the pair: its final path, and its inode in decimal, which a rename does not change. */
+  readonly data: { readonly path: string; readonly dev: string; readonly ino: string };
+}
+
+export interface Leftovers {
+  readonly staging: readonly string[];
+  /** The data directory of an unfinished pair. */
+  readonly data: string | undefined;
+  /** The WAL directory contains the blocker of an unfinished pair. */
+  readonly blocked: boolean;
+}
+
+/** A process on another host or in another container is considered dead once it has not written for this long. */
+const ABANDONED_AFTER_MS = 3_600_000;
+
+export async function findLeftovers({ data, wal }: TargetLocation): Promise<Leftovers> {
+  const staging = [...(await findAbandonedStaging(data)), ...(wal === undefined ? [] : await findAbandonedStaging(wal))];
+  const blocker = wal === undefined ? undefined : await readBlocker(wal);
+  if (blocker === undefined) return { staging, data: undefined, blocked: false };
+  const { path, dev, ino } = blocker.data;
+  const found = await lstat(path, { bigint: true }).catch(() => undefined);
+  if (found === undefined || `${found.dev}:${found.ino}` !== `${dev}:${ino}`) return { staging, data: undefined, blocked: true };
+  // Other users may be able to write the blocker, so its path is removed only if it is the data directory of this restore.
+  const ours = (path === data.path || path === join(data.path, 'member')) && !(await hasWal(path));
+  return { staging, data: ours ? path : undefined, blocked: ours };
+}
+
+/** An etcd that was started without the WAL directory has created its own WAL here. The data is then in use, and not a leftover. */
+async function hasWal(path: string): Promise<boolean> {
+  const found = await Promise.all([join(path, 'wal'), join(path, 'member', 'wal')].map((log) => lstat(log).catch(() => undefined)));
+  return found.some((each) => each !== undefined);
+}
+
+export async function removeLeftovers({ data, wal }: TargetLocation, leftovers: Leftovers): Promise<void> {
+  for (const path of leftovers.staging) await removeTree(path);
+  if (leftovers.data !== undefined) {
+    await removeTree(leftovers.data);
+    await syncDirectory(data.buildDirectory);
+  }
+  if (!leftovers.blocked || wal === undefined) return;
+  // The blocker is removed last: without it, etcd would start on half of the pair.
+  await rm(join(wal.path, BLOCKER), { force: true });
+  // The directory is not empty if it still contains an old WAL.
+  if (wal.built === 'beside') await rmdir(wal.path).catch(() => undefined);
+  await syncDirectory(wal.buildDirectory);
+}
+
+async function findAbandonedStaging({ path, buildDirectory }: Directory): Promise<readonly string[]> {
+  const prefix = stagingName(path, '');
+  const names = await readdir(buildDirectory).catch(() => []); // without permission to list the directory, no restore can have staged there
+  const found: string[] = [];
+  for (const name of names.filter((each) => each.startsWith(prefix))) {
+    const staging = join(buildDirectory, name);
+    if (isAbandoned(name.slice(prefix.length), Date.now() - (await readNewestMtimeMs(staging)), ABANDONED_AFTER_MS) === true)
+      found.push(staging);
+  }
+  return found;
+}
+
+/** @returns undefined unless the process that wrote the blocker is dead. If there is a WAL next to the blocker, the pair is complete. */
+async function readBlocker({ path, existing, contents }: Directory): Promise<Blocker | undefined> {
+  if (existing === undefined || contents.some((name) => name !== BLOCKER)) return undefined;
+  try {
+    const file = join(path, BLOCKER);
+    const blocker = JSON.parse(await readFile(file, 'utf8')) as Blocker;
+    const { mtimeMs } = await stat(file);
+    return isAbandoned(blocker.writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true ? blocker : undefined;
+  } catch {
+    return undefined; // no file, or not one of ours: the check then reports that the directory is not empty
+  }
+}
+
+async function readNewestMtimeMs(directory: string): Promise<number> {
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
+  const stats = await Promise.all(['', ...names].map((name) => stat(join(directory, name)).catch(() => undefined)));
+  return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
+}

@@ -1,0 +1,105 @@
+/**
+ * Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
+ * one cluster without coordination, and its IDs differ from those of the old cluster.
+ *
+ * Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
+ * cluster.go genID), unchanged from 3.4 to 3.7.
+ */
+import { createHash } from 'node:crypto';
+import { usageError } from '../../errors.ts';
+import { byBytes, parsePeerUrl } from '../../etcd/cluster/peer-urls.ts';
+import type { NewMember } from '../../etcd/types.ts';
+import { refuseControlCharacters } from './control-characters.ts';
+import type { Content, NewCluster } from './types.ts';
+
+/** Sorted peer URLs by member name. */
+export type InitialCluster = ReadonlyMap<string, readonly string[]>;
+
+export interface TokenParts {
+  /** See `RestoreSource.identity`. */
+  readonly identity: string;
+  readonly initialCluster: InitialCluster;
+  /** Starts at 1. A new attempt creates a cluster that ignores the members of earlier attempts. */
+  readonly attempt: number;
+  /** Members with different content must not form one cluster. */
+  readonly content: Content;
+}
+
+/**
+ * Parses `--initial-cluster` as etcd does: comma-separated `name=url` pairs. A name is repeated for each of its URLs.
+ * Also accepts what templates produce: line breaks, a trailing comma and duplicate pairs.
+ * @throws WardenError `usage` if etcd would reject the text, or two members share a URL
+ */
+export function parseInitialCluster(text: string): InitialCluster {
+  const members = new Map<string, string[]>();
+  const parts = text.split(/[,\r\n]+/).map((each) => each.trim());
+  for (const part of new Set(parts.length > 1 ? parts.filter((each) => each !== '') : parts)) {
+    const at = part.indexOf('=');
+    const name = part.slice(0, Math.max(at, 0)).trim();
+    if (at < 0 || name === '')
+      throw usageError(
+        `${JSON.stringify(part)} in the initial cluster is not NAME=URL`,
+        'use the form m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380',
+      );
+    refuseControlCharacters(name, 'the member name');
+    members.set(name, [...(members.get(name) ?? []), parsePeerUrl(part.slice(at + 1), name)]);
+  }
+  const owners = new Map<string, string>();
+  for (const [name, urls] of members) {
+    urls.sort(byBytes);
+    for (const url of urls) {
+      const owner = owners.get(url);
+      if (owner !== undefined)
+        throw usageError(
+          owner === name ? `member ${name} has the peer URL ${url} twice` : `members ${owner} and ${name} have the same peer URL ${url}`,
+          'give each member its own peer URLs',
+        );
+      owners.set(url, name);
+    }
+  }
+  return members;
+}
+
+export function initialClusterOf({ members }: NewCluster): string {
+  return formatInitialCluster(new Map(members.map(({ name, peerUrls }) => [name, peerUrls])));
+}
+
+/** Sorts by name and URL, so that the order of the input does not matter. */
+export function formatInitialCluster(members: InitialCluster): string {
+  return [...members]
+    .toSorted(([a], [b]) => byBytes(a, b))
+    .flatMap(([name, urls]) => urls.map((url) => `${name}=${url}`))
+    .join(',');
+}
+
+export function deriveToken({ identity, initialCluster, attempt, content }: TokenParts): string {
+  const parts = ['etcd-warden restore', identity, formatInitialCluster(initialCluster), String(attempt), ...contentParts(content)];
+  return `restore-${createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24)}`;
+}
+
+export function newCluster(initialCluster: InitialCluster, token: string): NewCluster {
+  const members = [...initialCluster]
+    .map(([name, peerUrls]): NewMember => ({ name, peerUrls, id: idOf([...peerUrls, token].join('')) }))
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const ids = Buffer.alloc(8 * members.length);
+  members.forEach(({ id }, index) => ids.writeBigUInt64BE(id, 8 * index));
+  return { token, clusterId: idOf(ids), members };
+}
+
+function idOf(data: string | Buffer): bigint {
+  return createHash('sha1').update(data).digest().readBigUInt64BE(0);
+}
+
+/** `defragmented` is omitted because it does not change the data. */
+function contentParts({ revision, only, without, bump }: Content): string[] {
+  const prefixes = (name: string, list: readonly Buffer[]): string[] => {
+    const hex = list.map((each) => each.toString('hex')).toSorted(byBytes);
+    return hex.length === 0 ? [] : [`${name}=${hex.join()}`];
+  };
+  return [
+    ...(revision === undefined ? [] : [`revision=${revision}`]),
+    ...prefixes('only', only),
+    ...prefixes('without', without),
+    ...(bump === 'auto' ? [] : [bump === 'none' ? 'no-bump' : `bump=${bump.by}`]),
+  ];
+}

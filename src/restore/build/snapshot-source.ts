@@ -1,0 +1,179 @@
+/** Reads the database of a backup or a snapshot file sequentially, and checks it against the recorded hashes. */
+import { type ContentOptions, hashPlain, hashStoredAndDecode } from '../../archive/decode.ts';
+import { TRAILER_LENGTH } from '../../archive/snapshot-receiver.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { type Backup, hadVerifiedContent } from '../../catalog/types.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { dataKey } from '../../format/object-keys.ts';
+import { isComparable } from '../../format/proof.ts';
+import { storesInOrder } from '../../inspect/copies.ts';
+import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
+import { command } from '../../util/quote.ts';
+import type { Store } from '../../store/types.ts';
+import { databaseOf, hasTrailer, readSnapshot } from '../../verify/read-snapshot.ts';
+import { comparePlain, compareDecoded } from '../../verify/reread.ts';
+import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
+import type { DatabaseRead, DatabaseSink, RestoreSource } from './types.ts';
+
+export type SourceContext = Pick<JobContext, 'config' | 'signal' | 'logger' | 'progress'>;
+
+export interface FileSource extends RestoreSource {
+  readonly summary: SnapshotSummary;
+  /** The file ends with the SHA-256 of its database. */
+  readonly trailer: boolean;
+}
+
+/** @param options.store read only from this store */
+export function sourceOfBackup(
+  backup: Backup,
+  stores: readonly Store[],
+  identities: readonly string[] | undefined,
+  context: SourceContext,
+  options: { readonly store?: string | undefined; readonly kubernetes?: boolean | undefined } = {},
+): RestoreSource {
+  const { id, manifest, proof } = backup;
+  return {
+    name: id,
+    backup,
+    identity: id,
+    databaseBytes: manifest.plain.bytes - TRAILER_LENGTH,
+    proof,
+    encrypted: manifest.stored.encryption !== 'none',
+    kubernetes: options.kubernetes,
+    readInto: (sink, signal) =>
+      readBackup(backup, storesInOrder(backup, { stores, store: options.store }), { sink, identities, signal, context }),
+    close: () => Promise.resolve(),
+  };
+}
+
+interface ReadOptions {
+  readonly sink: DatabaseSink;
+  readonly identities: readonly string[] | undefined;
+  readonly signal: AbortSignal;
+  readonly context: SourceContext;
+}
+
+async function readBackup(backup: Backup, stores: readonly Store[], options: ReadOptions): Promise<DatabaseRead> {
+  const { id } = backup;
+  const { sink, signal, context } = options;
+  const failures: { readonly store: Store; readonly error: WardenError }[] = [];
+  for (const store of stores) {
+    const failure = failures.at(-1);
+    if (failure !== undefined) {
+      const message = `${failure.store.name}: ${failure.error.message}; reading ${id} from ${store.name} instead`;
+      context.progress({ step: 'read', message, subject: store.name, finished: true });
+      context.logger.warn({ id, store: failure.store.name, err: failure.error }, 'cannot restore from this copy');
+      await sink.restart();
+    }
+    try {
+      const read = await readCopy(backup, store, options);
+      if (failures.length === 0) return read;
+      return { ...read, skipped: failures.map((each) => `the copy on ${each.store.name} could not be used: ${each.error.message}`) };
+    } catch (thrown) {
+      signal.throwIfAborted();
+      if (thrown instanceof SinkError) throw thrown.cause;
+      const error = asError(thrown);
+      // All copies are encrypted for the same recipients, so another copy needs the same key.
+      if (!(error instanceof WardenError) || error.code === 'key-missing') throw error;
+      failures.push({ store, error });
+    }
+  }
+  const last = failures.at(-1)?.error;
+  if (last === undefined)
+    throw new WardenError('nothing-found', `no readable store has a complete copy of ${id}`, {
+      hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
+    });
+  const reasons = failures.map(({ store, error }) => `${store.name}: ${error.message}`).join('; ');
+  throw new WardenError(last.code, `no copy of ${id} can be read: ${reasons}`, { hint: last.hint, cause: last });
+}
+
+function isProvable({ manifest, proof }: Backup): boolean {
+  const file = { revision: BigInt(manifest.revision), compactRevision: BigInt(manifest.compactRevision) };
+  return proof !== undefined && isComparable(proof, file);
+}
+
+/** Wraps an error from the sink, for which trying another copy would not help. */
+class SinkError extends Error {}
+
+async function readCopy(backup: Backup, store: Store, { sink, identities, signal, context }: ReadOptions): Promise<DatabaseRead> {
+  const { id, cluster, manifest } = backup;
+  const key = dataKey(cluster, id, manifest.stored.encryption);
+  const databaseBytes = manifest.plain.bytes - TRAILER_LENGTH;
+  const message = `reading ${id} from ${store.name}`;
+  const throwSinkError = (cause: unknown): never => {
+    throw new SinkError('the sink failed', { cause });
+  };
+  let offset = 0;
+  const options: ContentOptions = {
+    signal,
+    identities,
+    expectedBytes: manifest.plain.bytes,
+    ahead: sink.ahead,
+    onProgress: (bytes) => context.progress({ step: 'read', message, bytes, totalBytes: manifest.stored.bytes, subject: store.name }),
+    onPlain(block) {
+      const rest = databaseBytes - offset;
+      offset += block.length;
+      // Omits the trailer. The final comparison detects a copy that is too long.
+      if (rest <= 0) return;
+      try {
+        return sink.write(block.length > rest ? block.subarray(0, rest) : block)?.catch(throwSinkError);
+      } catch (error) {
+        throwSinkError(error);
+      }
+    },
+  };
+  // The members' HashKV or an earlier verification proves the content, so only the stored bytes are hashed
+  // (docs/decisions/restore-and-members.md).
+  if (isProvable(backup) || hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, options));
+  else comparePlain(key, manifest, await hashPlain(store, key, options));
+  return { databaseBytes, databaseSha256: manifest.plain.databaseSha256, compared: true, store: store.name };
+}
+
+/** Reads only a few pages. Without a valid trailer it reads the entire file, because the token of the new cluster needs the hash. */
+export async function openFileSource(
+  path: string,
+  identities: readonly string[] | undefined,
+  context: SourceContext,
+  options: { readonly skipHashCheck?: boolean } = {},
+): Promise<FileSource> {
+  const { signal, progress, config } = context;
+  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config) });
+  try {
+    const { file } = snapshot;
+    const { length } = await openBolt(file, signal);
+    const fullRead =
+      options.skipHashCheck === true || !hasTrailer(file.size, length, path)
+        ? await readSnapshot(file, path, () => undefined, context, options)
+        : undefined;
+    const trailer = fullRead?.trailer ?? true;
+    const summary = await summarizeSnapshot(databaseOf(file, { databaseBytes: length }), signal);
+    const hash = fullRead?.databaseSha256 ?? (await file.read(length, TRAILER_LENGTH, signal));
+    const identity = hash.toString('hex');
+    return {
+      name: path,
+      backup: undefined,
+      identity,
+      databaseBytes: length,
+      proof: undefined,
+      encrypted: file.encrypted,
+      kubernetes: summary.kubernetes,
+      summary,
+      trailer,
+      close: () => snapshot.close(),
+      async readInto(sink, readSignal) {
+        const plain = await readSnapshot(file, path, (block) => sink.write(block), { ...context, signal: readSignal }, options);
+        const databaseSha256 = plain.databaseSha256.toString('hex');
+        if (databaseSha256 !== identity)
+          throw new WardenError('changed-meanwhile', `${path} changed while it was being read`, {
+            hint: 'if etcd is using the file, stop etcd and copy the file first',
+          });
+        return { databaseBytes: plain.databaseBytes, databaseSha256, compared: plain.trailer, store: undefined };
+      },
+    };
+  } catch (error) {
+    await snapshot.close();
+    throw error;
+  }
+}

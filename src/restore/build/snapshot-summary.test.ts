@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import { boltFile, type BucketContents } from '../../../test/support/database/bolt-file.ts';
+import { encode } from '../../../test/support/etcd/protobuf.ts';
+import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { encodeRevision } from '../../mvcc/revision.ts';
+import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
+
+const { signal } = new AbortController();
+
+function records(keys: readonly string[]): (readonly [Buffer, Buffer])[] {
+  return keys.map((key, index) => {
+    const main = BigInt(index + 2);
+    return [encodeRevision({ main, sub: 0n, tombstone: false }), encode([1, key], [2, main], [3, main], [4, 1n])] as const;
+  });
+}
+
+async function summarize(keys: readonly string[], more: BucketContents = {}): Promise<SnapshotSummary & { readonly reads: number }> {
+  const { bytes } = boltFile({ meta: [], alarm: [], ...more, key: records(keys) }, { fanout: 4, inlineBytes: 0 });
+  let reads = 0;
+  const file: RandomAccess = {
+    size: bytes.length,
+    read: (offset, length) => {
+      reads += 1;
+      return Promise.resolve(bytes.subarray(offset, offset + length));
+    },
+  };
+  return { ...(await summarizeSnapshot(file, signal)), reads };
+}
+
+const plain = Array.from({ length: 120 }, (_, index) => `/app/${index}`);
+
+test('a few pages show whether a Kubernetes API server wrote the snapshot, wherever its keys are', async () => {
+  expect((await summarize(plain)).kubernetes).toBe(false);
+  expect((await summarize([])).kubernetes).toBe(false);
+  expect((await summarize(['/registry/pods/default/a', ...plain])).kubernetes).toBe(true);
+  expect((await summarize([...plain, 'compact_rev_key'])).kubernetes).toBe(true);
+  expect((await summarize(plain.map((key, index) => (index > 50 && index < 80 ? `/registry${key}` : key)))).kubernetes).toBe(true);
+  expect((await summarize(['/registrypods', 'compact_rev_key2'])).kubernetes).toBe(false);
+});
+
+test('the summary does not read the entire file', async () => {
+  const few = (await summarize(plain)).reads;
+  const many = (await summarize(Array.from({ length: 900 }, (_, index) => `/app/${index}`))).reads;
+  expect(many).toBeLessThan(few * 2);
+});
+
+test('the summary includes the alarms, the authentication state and the revision', async () => {
+  const { head, auth } = await summarize(plain, { auth: [['authEnabled', Buffer.from([1])]], alarm: [[encode([1, 7n], [2, 2n]), '']] });
+  expect(head).toMatchObject({ revision: 121n, alarms: [{ type: 'CORRUPT' }] });
+  expect(auth).toBe(true);
+  expect((await summarize(plain, { auth: [['authEnabled', Buffer.from([0])]] })).auth).toBe(false);
+});
+
+test('the leased keys are unknown if a lease has no key among the newest records, or cannot be read', async () => {
+  const id = Buffer.from('0000000000000007', 'hex');
+  expect((await summarize(plain)).leasedKeys).toEqual([]);
+  expect((await summarize(plain, { lease: [[id, encode([1, 7n], [2, 60n])]] })).leasedKeys).toBeUndefined();
+  expect((await summarize(plain, { lease: [['short', '']] })).leasedKeys).toBeUndefined();
+});

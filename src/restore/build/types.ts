@@ -1,0 +1,167 @@
+/** Types shared by the parts of a restore. Member and cluster IDs are bigints here and lower-case hex in output. */
+import type { RandomAccess } from '../../boltdb/random-access.ts';
+import type { PageSink } from '../../boltdb/write/sink.ts';
+import type { Backup } from '../../catalog/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { NewMember } from '../../etcd/types.ts';
+import type { Proof, RestoreRecord } from '../../format/types.ts';
+import type { NeededPath } from '../../data-dir/other-files.ts';
+import type { Owner } from '../../data-dir/owner.ts';
+
+export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
+export type EtcdMinor = (typeof ETCD_MINORS)[number];
+
+export interface NewCluster {
+  readonly token: string;
+  readonly clusterId: bigint;
+  /** Sorted by ID. All members are voters. */
+  readonly members: readonly NewMember[];
+}
+
+/** The part of a backup that goes into the new database. */
+export interface Content {
+  /** An older revision that the backup still contains; undefined means the newest revision. */
+  readonly revision: bigint | undefined;
+  /** Keep only keys with these prefixes. An empty list keeps all keys. */
+  readonly only: readonly Buffer[];
+  readonly without: readonly Buffer[];
+  /** Write a new, defragmented database even if a copy would be enough. */
+  readonly defragmented: boolean;
+  /** `auto` bumps the revisions if the backup contains Kubernetes keys, because Kubernetes clients cache revisions. */
+  readonly bump: 'auto' | 'none' | { readonly by: bigint };
+}
+
+/** Receives the bytes of a database in file order, without the trailer. */
+export interface DatabaseSink {
+  /** How many more blocks the sink accepts while it is still writing the first. */
+  readonly ahead?: number | undefined;
+  /** The caller may reuse the buffer when this resolves. */
+  write(block: Buffer): void | Promise<void>;
+  /** Discards everything written so far, because another copy follows from its start. */
+  restart(): Promise<void>;
+}
+
+export interface InPlaceDatabase extends PageSink {
+  access(size: number): RandomAccess;
+}
+
+export type InPlaceBuildResult = Pick<DatabaseRead, 'databaseBytes' | 'store' | 'provedAt' | 'doubts'>;
+
+/** A stored backup or a snapshot file. */
+export interface RestoreSource {
+  readonly name: string;
+  readonly backup: Backup | undefined;
+  /** For a data directory: the ID of its cluster, in hex. */
+  readonly clusterId?: string;
+  /** Part of the new cluster's token: the backup ID, or the SHA-256 of the file's database. */
+  readonly identity: string;
+  readonly databaseBytes: number;
+  readonly proof: Proof | undefined;
+  /** If the backup is encrypted, scratch files must be too. */
+  readonly encrypted: boolean;
+  /** Whether a sample of the records contains Kubernetes keys; undefined if no sample was read. */
+  readonly kubernetes: boolean | undefined;
+  /**
+   * Reads the database, and checks its length and SHA-256 at the end. Falls back to the next copy if a copy is bad.
+   * @throws WardenError `verification-failed`, `snapshot-hash-mismatch`, `key-missing`, and the error of the last copy
+   */
+  readInto(sink: DatabaseSink, signal: AbortSignal): Promise<DatabaseRead>;
+  /** For a source that has to build its database: writes it directly to the target, in any order, without a scratch copy. */
+  readonly buildInto?: ((file: InPlaceDatabase, signal: AbortSignal) => Promise<InPlaceBuildResult>) | undefined;
+  close(): Promise<void>;
+}
+
+export interface DatabaseRead {
+  readonly databaseBytes: number;
+  readonly databaseSha256: string;
+  /** False for a copy of member/snap/db, which has no SHA-256 trailer. */
+  readonly compared: boolean;
+  readonly store: string | undefined;
+  /** A message for each copy that could not be used. */
+  readonly skipped?: readonly string[];
+  /** For point-in-time recovery: the last revision at which a member's HashKV was recorded. The data matches that hash. */
+  readonly provedAt?: bigint | undefined;
+  /** Warnings about the change log or about repaired pages, for the user. */
+  readonly doubts?: readonly string[] | undefined;
+}
+
+export type Builder = 'native' | 'etcdutl';
+
+export interface BuilderChoice {
+  readonly name: Builder;
+  readonly reason: string;
+}
+
+export interface BuiltDatabase {
+  readonly source: DatabaseRead;
+  readonly bytes: number;
+  /** This field and the next two match what a started member reports. */
+  readonly revision: bigint;
+  /** -1n when the history was never compacted. */
+  readonly compactRevision: bigint;
+  readonly hash: number;
+  readonly keyCount: number;
+  /** The original revision of the snapshot, if the restore bumped it. */
+  readonly raisedFrom: bigint | undefined;
+  readonly kubernetes: boolean;
+  readonly droppedAlarms: number;
+  /** Keys whose lease is missing, so that they never expire. Counted only when an older revision is restored. */
+  readonly orphanedLeases: number;
+  /** Prefixes in `only` and `without` that match no key. */
+  readonly unmatched?: readonly Buffer[];
+  readonly builder: Builder;
+}
+
+export interface DatabaseRequest {
+  readonly source: RestoreSource;
+  /** The file must not exist yet. */
+  readonly path: string;
+  readonly cluster: NewCluster;
+  readonly content: Content;
+  readonly minor: EtcdMinor;
+  /** Restore a suspect backup, and drop a CORRUPT alarm. */
+  readonly acceptSuspect: boolean;
+  readonly scratchDirectory: string;
+}
+
+/** A data directory to build. All paths are absolute. */
+export interface BuildTarget {
+  readonly member: string;
+  readonly dataDir: string;
+  /** Undefined means `member/wal` in the data directory. */
+  readonly walDir: string | undefined;
+}
+
+export interface BuildRequest extends Omit<DatabaseRequest, 'path'> {
+  /** All targets are on this host. The backup is read once for all of them. */
+  readonly targets: readonly BuildTarget[];
+  /** `auto` uses etcdutl if it supports everything that is requested. */
+  readonly builder: 'auto' | Builder;
+  /** The path of etcdutl (etcdctl for 3.4); undefined means that the PATH is searched. */
+  readonly etcdutl: string | undefined;
+  /** Move an existing directory to `NAME.before-restore-TIME`. */
+  readonly replace: boolean;
+  /** These paths stay in place if they are in a data directory. */
+  readonly needed?: readonly NeededPath[] | undefined;
+  /** If undefined, `resolveOwner` decides. */
+  readonly owner: Owner | undefined;
+  /** The user of the systemd unit that will start etcd, unless that is root. */
+  readonly etcdUser?: Owner | undefined;
+  readonly attempt: number;
+}
+
+export interface BuildResult {
+  readonly database: BuiltDatabase;
+  readonly builder: BuilderChoice;
+  readonly record: RestoreRecord;
+  readonly targets: readonly (BuildTarget & {
+    readonly kept: readonly string[];
+    /** Paths in the data directory that were left in place. */
+    readonly stayed: readonly string[];
+    /** The commands that put the old data back. */
+    readonly rollback: readonly string[];
+    readonly record: string;
+  })[];
+}
+
+export type RestoreContext = Pick<JobContext, 'logger' | 'signal' | 'progress' | 'now'>;

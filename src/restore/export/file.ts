@@ -1,0 +1,119 @@
+/**
+ * The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
+ * and checked. If the export stops before that, `<path>` is unchanged.
+ */
+import { constants } from 'node:fs';
+import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { diskError } from '../../archive/disk-errors.ts';
+import { WardenError } from '../../errors.ts';
+import { syncDirectory } from '../../store/local/directories.ts';
+import { readFreeBytes } from '../../store/local/free-space.ts';
+import type { ExportSink } from './backup.ts';
+
+export interface ExportFile extends ExportSink {
+  /**
+   * Gives the file its final name.
+   * @throws WardenError `refused` when another file has taken that name in the meantime
+   */
+  commit(): Promise<void>;
+  close(): Promise<void>;
+}
+
+const LINK_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
+
+/**
+ * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a directory,
+ *   `disk-full`, `disk-failed`
+ */
+export async function createExportFile(
+  path: string,
+  { force, expectedBytes }: { readonly force: boolean; readonly expectedBytes: number },
+): Promise<ExportFile> {
+  const present = await lstat(path).catch(() => undefined);
+  if (present?.isDirectory() === true)
+    throw new WardenError('usage', `${path} is a directory`, { hint: `specify a file, such as ${path}/snapshot.db` });
+  if (present !== undefined && !force) throw fileExistsError(path);
+  await checkFreeSpace(dirname(path), expectedBytes);
+  const part = `${path}.part`;
+  let handle: FileHandle | undefined = await create(part);
+  let written = 0;
+  let committed = false;
+
+  async function guard<T>(operation: string, act: (file: FileHandle) => Promise<T>): Promise<T> {
+    try {
+      return await act(handle!);
+    } catch (error) {
+      throw await diskError(error, operation, part, Math.max(0, expectedBytes - written));
+    }
+  }
+
+  return {
+    async write(block) {
+      for (let at = 0; at < block.length;) {
+        const { bytesWritten } = await guard('write', (file) => file.write(block, at, block.length - at, written));
+        at += bytesWritten;
+        written += bytesWritten;
+      }
+    },
+    async restart() {
+      await guard('truncate', (file) => file.truncate(0));
+      written = 0;
+      return true;
+    },
+    async commit() {
+      await guard('sync', (file) => file.sync());
+      await guard('close', (file) => file.close());
+      handle = undefined;
+      await publish(part, path, force);
+      committed = true;
+      await syncDirectory(dirname(path));
+    },
+    async close() {
+      await handle?.close().catch(() => undefined);
+      handle = undefined;
+      if (!committed) await unlink(part).catch(() => undefined);
+    },
+  };
+}
+
+/** Replaces the file that a killed export left behind. Does not follow a symlink with this name. */
+async function create(part: string): Promise<FileHandle> {
+  try {
+    await unlink(part).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error;
+    });
+    return await open(part, constants.O_CREAT | constants.O_EXCL | constants.O_WRONLY, 0o600);
+  } catch (error) {
+    throw await diskError(error, 'create', part, 0);
+  }
+}
+
+async function checkFreeSpace(directory: string, expectedBytes: number): Promise<void> {
+  const free = await readFreeBytes(directory).catch(async (error: unknown) => {
+    throw await diskError(error, 'use', directory, expectedBytes);
+  });
+  if (free === undefined || free >= expectedBytes) return;
+  throw new WardenError('disk-full', `${directory} has ${free} bytes free, but the export needs ${expectedBytes}`, {
+    hint: 'free up space, or specify a file on a larger disk',
+  });
+}
+
+/** A hard link fails if another file has taken the name in the meantime. A rename would replace that file. */
+async function publish(part: string, path: string, force: boolean): Promise<void> {
+  try {
+    if (force) return await rename(part, path);
+    await link(part, path);
+    await unlink(part);
+  } catch (error) {
+    const code = (error as NodeJS.ErrnoException).code ?? '';
+    if (code === 'EEXIST' && !force) throw fileExistsError(path);
+    if (force || !LINK_UNSUPPORTED_CODES.has(code)) throw await diskError(error, 'rename', part, 0);
+    if ((await lstat(path).catch(() => undefined)) !== undefined) throw fileExistsError(path);
+    await rename(part, path);
+  }
+}
+
+function fileExistsError(path: string): WardenError {
+  return new WardenError('refused', `${path} exists`, { hint: 'specify a different file, or overwrite it with --force' });
+}

@@ -1,0 +1,35 @@
+/** Describes a member whose data is the source of a restore, and where a plan saves that data. */
+import type { UsingProcess } from '../../data-dir/in-use.ts';
+import { STAGING_DIR } from '../build/paths.ts';
+import type { Reconstruction } from './reconstruction.ts';
+
+/** The file in the plan's working directory to which the member's data is saved. */
+export const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
+
+/** The value of `--etcd` that searches as usual, but makes a missing binary an error. */
+export const ANY_ETCD = 'auto';
+
+/** How a plan gets an etcd binary if the host has none. */
+export interface BinarySupply {
+  /** A private directory on a file system that allows execution. */
+  readonly directory: string;
+  /** The executable of the running member. Undefined if it is stopped, or if etcd is embedded, as in k3s. */
+  readonly running: string | undefined;
+  /** The etcd release that wrote the data, such as `3.6`. */
+  readonly release: string;
+}
+
+export interface Survivor {
+  readonly name: string;
+  /** The process that is currently writing to the directory. */
+  readonly usedBy: UsingProcess | undefined;
+  /** Why no etcd binary on this host can apply the log. */
+  readonly noEtcd: ({ readonly reason: string } & BinarySupply) | undefined;
+  /** The container image, or the path in a unit, if the binary comes from there. */
+  readonly etcdOrigin: string | undefined;
+  /** How many raft log entries a restore omits for lack of a binary. A running member may still write more. */
+  readonly lostEntries: number;
+  readonly reconstruction?: Reconstruction | undefined;
+  /** How many raft log entries are not in the database, and what is damaged or missing in the log. */
+  readonly log?: { readonly unapplied: number; readonly warnings: readonly string[] };
+}

@@ -1,0 +1,179 @@
+/** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
+import { dirname } from 'node:path';
+import type { NewMember } from '../../etcd/types.ts';
+import { initialClusterOf } from '../build/identity.ts';
+import { STAGING_DIR } from '../build/paths.ts';
+import { quote } from '../../util/quote.ts';
+import { command, hostOf, ssh } from './shell.ts';
+import type { EtcdutlProcedure, PlanInput, PlanTarget } from './types.ts';
+
+/** Creates the staging directory so that only its owner can read the files. */
+export const MAKE_STAGING_DIR = `umask 077 && mkdir -p ${STAGING_DIR}`;
+
+/** Where a plan from a pod expects the keys on each host. */
+export const KEYS_DIR = '/etc/etcd-warden-keys';
+
+/** Builds an etcd-warden command that reads the backup. Each one names the keys, so that it also works in a new shell. */
+export function sourceCommand({ fromPod }: PlanInput, ...args: readonly string[]): string {
+  return `${(fromPod?.keys.length ?? 0) > 0 ? `CREDENTIALS_DIRECTORY=${KEYS_DIR} ` : ''}${command('etcd-warden', ...args)}`;
+}
+
+export function needsCopyToHosts({ source }: PlanInput): boolean {
+  return source.kind === 'file' || (source.stores.length > 0 && source.stores.every(({ local }) => local));
+}
+
+/** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
+export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): string[] {
+  if (target.here === true || !needsCopyToHosts(input)) return [];
+  const { source } = input;
+  const host = hostOf(member.peerUrls[0] ?? '');
+  if (source.kind === 'file')
+    return [`${ssh(host, `${MAKE_STAGING_DIR} && cat > ${quote(stagedFile(source.name))}`)} < ${quote(source.name)}`];
+  const { address, objects } = source.stores[0]!;
+  return [`${command('tar', '-C', address, '-cf', '-', ...objects)} | ${ssh(host, `${MAKE_STAGING_DIR} && tar -C ${STAGING_DIR} -xf -`)}`];
+}
+
+/** Builds the argv of `etcd-warden restore`. Only the member, its directories and the source may differ between hosts. */
+export function restoreArgv(
+  input: PlanInput,
+  target: Pick<PlanTarget, 'dataDir' | 'walDir'> & {
+    readonly members: readonly string[];
+    readonly here: boolean;
+    readonly replace: boolean;
+  },
+): string[] {
+  const { source, cluster, content, attempt } = input;
+  const isStaged = !target.here && needsCopyToHosts(input);
+  return [
+    'etcd-warden',
+    'restore',
+    isStaged && source.kind === 'file' ? stagedFile(source.name) : source.name,
+    ...(isStaged ? stagedSourceFlags(input) : input.sourceFlags),
+    ...target.members.flatMap((name) => ['--member', name]),
+    '--initial-cluster',
+    initialClusterOf(cluster),
+    '--data-dir',
+    target.dataDir,
+    ...(target.walDir === undefined ? [] : ['--wal-dir', target.walDir]),
+    ...(input.tokenGiven ? ['--initial-cluster-token', cluster.token] : []),
+    ...(attempt === 1 ? [] : ['--attempt', String(attempt)]),
+    ...contentArgs(content),
+    '--etcd-version',
+    input.minor,
+    ...(input.requestedBuilder === 'auto' ? [] : ['--builder', input.requestedBuilder]),
+    ...(input.owner === undefined ? [] : ['--owner', input.owner]),
+    ...(input.acceptSuspect ? ['--accept-suspect'] : []),
+    ...(input.skipHashCheck === true ? ['--skip-hash-check'] : []),
+    ...(target.replace ? ['--replace'] : []),
+  ];
+}
+
+/** Returns the arguments that read and verify the data of the restore, and print it to standard output. */
+export function readArgs({ source, content: { revision }, sourceFlags }: PlanInput): string[] {
+  return ['export', source.name, '-', ...(revision === undefined ? [] : ['--revision', String(revision)]), ...sourceFlags];
+}
+
+export function etcdutlProcedure(input: PlanInput, member: NewMember, target: PlanTarget): EtcdutlProcedure {
+  const reason = whyNotEtcdutl(input);
+  if (reason !== undefined) return { possible: false, reason };
+  const { source, cluster, minor, time } = input;
+  const file = exportedFile(input);
+  const exported = sourceCommand(input, 'export', source.name, target.here === true ? file : '-', ...input.sourceFlags);
+  const tool = minor === '3.4' ? 'etcdctl' : 'etcdutl';
+  const restore = command(
+    tool,
+    'snapshot',
+    'restore',
+    file,
+    `--name=${member.name}`,
+    `--data-dir=${target.dataDir}`,
+    ...(target.walDir === undefined ? [] : [`--wal-dir=${target.walDir}`]),
+    `--initial-cluster=${initialClusterOf(cluster)}`,
+    `--initial-cluster-token=${cluster.token}`,
+    `--initial-advertise-peer-urls=${member.peerUrls.join(',')}`,
+  );
+  const moveAside = (path: string): string => `[ ! -e ${quote(path)} ] || mv ${quote(path)} ${quote(beforeRestorePath(path, time))}`;
+  return {
+    possible: true,
+    commands: [
+      target.here === true
+        ? `(${MAKE_STAGING_DIR} && ${exported})`
+        : `${exported} | ${ssh(hostOf(member.peerUrls[0] ?? ''), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
+      moveAside(target.dataDir),
+      ...(target.walDir === undefined ? [] : [moveAside(target.walDir)]),
+      minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
+      ...ownerCommands(input, target),
+    ],
+    notes: [
+      "run the first command on a host that has etcd-warden, and the remaining commands on the member's host",
+      'these commands move the whole data directory: if it also contains backups or keys, move them back afterward',
+      `before you stop etcd, check that \`${tool} version\` works on the member's host`,
+      ...(source.alarms.includes('NOSPACE')
+        ? ['etcdutl keeps the NOSPACE alarm from the backup: once the cluster is up, run `etcdctl alarm disarm`']
+        : []),
+      ...(minor === '3.4'
+        ? [
+            'etcdctl 3.4 leaves the members of the old cluster in the database, where etcd 3.6 finds them after an upgrade. A restore with etcd-warden removes them',
+          ]
+        : []),
+    ],
+  };
+}
+
+/**
+ * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `resolveOwner`
+ * in restore/build/directory/owner.ts.
+ */
+function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): string[] {
+  const restoredPaths = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
+  if (owner !== undefined) return [`chown -R ${quote(owner)} ${restoredPaths}`];
+  const oldDir = quote(beforeRestorePath(dataDir, time));
+  const chownLikeOldDir = `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} ${restoredPaths}`;
+  // If the unit runs as root, the user name is empty and chown changes nothing.
+  if (platform === 'systemd')
+    return [chownLikeOldDir, `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${restoredPaths}`];
+  // A static pod runs as root.
+  if (platform !== 'plain') return [chownLikeOldDir];
+  return [chownLikeOldDir, `[ -e ${oldDir} ] || [ "$(id -u)" != 0 ] || chown -R --reference=${quote(dirname(dataDir))} ${restoredPaths}`];
+}
+
+/** Returns the name to which `--replace` renames an existing directory. */
+export function beforeRestorePath(path: string, time: string): string {
+  return `${path}.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
+}
+
+export function exportedFile({ source }: PlanInput): string {
+  return `${STAGING_DIR}/${source.kind === 'backup' ? source.name : 'snapshot'}.db`;
+}
+
+function stagedFile(path: string): string {
+  return `${STAGING_DIR}/${path.slice(path.lastIndexOf('/') + 1)}`;
+}
+
+/** Other hosts have neither this host's configuration nor its stores, but they need the identity. */
+function stagedSourceFlags({ source, sourceFlags }: PlanInput): string[] {
+  const at = sourceFlags.indexOf('--identity-file');
+  return [
+    ...(source.kind === 'backup' ? ['--from', STAGING_DIR] : []),
+    ...(source.cluster === undefined ? [] : ['--cluster', source.cluster]),
+    ...(at < 0 ? [] : sourceFlags.slice(at, at + 2)),
+  ];
+}
+
+export function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
+  return [
+    ...(revision === undefined ? [] : ['--revision', revision.toString()]),
+    ...only.flatMap((prefix) => ['--only', prefix.toString()]),
+    ...without.flatMap((prefix) => ['--without', prefix.toString()]),
+    ...(defragmented ? ['--defragmented'] : []),
+    ...(bump === 'auto' ? [] : bump === 'none' ? ['--no-bump'] : ['--bump-revision', bump.by.toString()]),
+  ];
+}
+
+function whyNotEtcdutl({ content, source }: PlanInput): string | undefined {
+  if (content.revision !== undefined) return 'etcdutl can restore only the latest revision of a snapshot';
+  if (content.only.length > 0 || content.without.length > 0) return 'etcdutl always restores all keys';
+  if (content.bump === 'none' || (content.bump === 'auto' && source.kubernetes === false)) return undefined;
+  const when = content.bump === 'auto' && source.kubernetes === undefined ? ' if the backup contains Kubernetes keys' : '';
+  return `the restore bumps revisions${when}, and to do that etcdutl adds a record that the other members do not have`;
+}

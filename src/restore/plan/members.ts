@@ -1,0 +1,111 @@
+/** Plans each member: its addresses, its commands and its etcd settings. */
+import type { NewMember } from '../../etcd/types.ts';
+import { writtenSettings } from '../../platform/settings.ts';
+import { initialClusterOf } from '../build/identity.ts';
+import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommand } from './commands.ts';
+import { hostOf } from './shell.ts';
+import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
+
+export function memberPlans(input: PlanInput): MemberPlan[] {
+  const byName = input.cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return byName.flatMap((member) => {
+    const target = input.targets.find(({ member: name }) => name === member.name);
+    return target === undefined ? [] : [memberPlan(input, member, target)];
+  });
+}
+
+function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): MemberPlan {
+  const { dataDir, walDir, here } = target;
+  const clientUrls = clientUrlsOf(input, target);
+  const settings = etcdSettings(input, member, target, clientUrls);
+  const locations = { members: [member.name], dataDir, walDir, here: here === true, replace: target.occupied !== false };
+  return {
+    name: member.name,
+    id: member.id.toString(16),
+    peerUrls: member.peerUrls,
+    clientUrls,
+    host: hostOf(member.peerUrls[0] ?? ''),
+    here,
+    dataDir,
+    walDir,
+    fetch: fetchCommands(input, member, target),
+    restore: sourceCommand(input, ...restoreArgv(input, locations).slice(1)),
+    etcdutl: etcdutlProcedure(input, member, target),
+    ...writtenSettings(settings),
+  };
+}
+
+/**
+ * etcd reads the `initial-*` settings only if it finds no WAL, that is, if the data directory is empty or the wrong
+ * one. With `new` and this token, it then creates an empty member with the IDs that the other members expect. They
+ * accept that member and never send it the data (tested on 3.4 to 3.7: revision 2 next to revision 12, without any
+ * error). With `existing`, the member either copies the data from the other members or fails to start.
+ */
+function etcdSettings(
+  { cluster }: PlanInput,
+  { name, peerUrls }: NewMember,
+  target: PlanTarget,
+  clientUrls: readonly string[],
+): [string, string][] {
+  const { dataDir, walDir } = target.inside ?? target;
+  return [
+    ['name', name],
+    ['data-dir', dataDir],
+    ...(walDir === undefined ? [] : [['wal-dir', walDir] satisfies [string, string]]),
+    ['listen-peer-urls', listenUrls(peerUrls)],
+    ['listen-client-urls', listenUrls(target.listenClientUrls ?? clientUrls)],
+    ['advertise-client-urls', clientUrls.join(',')],
+    ['initial-advertise-peer-urls', peerUrls.join(',')],
+    ['initial-cluster', initialClusterOf(cluster)],
+    ['initial-cluster-token', cluster.token],
+    ['initial-cluster-state', 'existing'],
+  ];
+}
+
+/** Falls back to the configured endpoints, and then to a guess. */
+function clientUrlsOf(input: PlanInput, { member, clientUrls }: PlanTarget): readonly string[] {
+  return clientUrls ?? knownClientUrls(input, member) ?? guessedClientUrls(input, member);
+}
+
+/**
+ * By convention, the client port is one below the peer port. Members on the same host must not get the same client
+ * port, or another member's peer port.
+ */
+function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly string[] {
+  const peers = cluster.members.flatMap(({ name, peerUrls }) => {
+    const [, before, port] = /^(.*):(\d+)$/u.exec(peerUrls[0] ?? '') ?? [];
+    return before === undefined ? [] : [{ name, before, host: hostOf(before), port: Number(port) }];
+  });
+  const own = peers.find(({ name }) => name === wanted);
+  if (own === undefined) return [];
+  const sameHost = peers.filter(({ host }) => host === own.host);
+  const taken = new Set(sameHost.map(({ port }) => port));
+  for (const { name, before, port: peerPort } of sameHost) {
+    let port = Math.max(1, peerPort - 1);
+    while (taken.has(port)) port += 1;
+    taken.add(port);
+    if (name === wanted) return [`${before}:${port}`];
+  }
+  return [];
+}
+
+/** @returns the configured endpoints on the member's host; undefined if there are none, or if several members share the host */
+export function knownClientUrls(input: PlanInput, member: string): readonly string[] | undefined {
+  const hosts = urlsOf(input, member).map(hostOf);
+  const shared = input.cluster.members.some(({ name, peerUrls }) => name !== member && peerUrls.some((url) => hosts.includes(hostOf(url))));
+  const found = shared ? [] : (input.endpoints ?? []).filter((url) => hosts.includes(hostOf(url)));
+  return found.length === 0 ? undefined : found;
+}
+
+function urlsOf({ cluster }: PlanInput, member: string): readonly string[] {
+  return cluster.members.find(({ name }) => name === member)?.peerUrls ?? [];
+}
+
+/** etcd can listen only on IP addresses, not on host names. */
+function listenUrls(urls: readonly string[]): string {
+  const addresses = urls.map((url) => {
+    const host = hostOf(url);
+    return /^[\d.]+$|:/u.test(host) || host === 'localhost' ? url : url.replace(`://${host}`, '://0.0.0.0');
+  });
+  return [...new Set(addresses)].join(',');
+}

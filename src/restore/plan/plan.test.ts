@@ -1,0 +1,628 @@
+import { execFileSync } from 'node:child_process';
+import { describe, expect, test } from 'vitest';
+import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { PLATFORMS } from '../../platform/platform-table.ts';
+import { planRestore } from './plan.ts';
+import type { PlanInput, PlanStep, RestorePlan } from './types.ts';
+
+const names = ({ steps }: RestorePlan): string[] => [...new Set(steps.map(({ name }) => name))];
+const stepOf = (plan: RestorePlan, name: string): PlanStep => {
+  const found = plan.steps.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`no step ${name}`);
+  return found;
+};
+const memberOf = (plan: RestorePlan, name: string): RestorePlan['members'][number] => {
+  const found = plan.members.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`no member ${name}`);
+  return found;
+};
+/** Removes the parts of a command that always differ between hosts: the member name and where the backup is read from. */
+const common = (line: string): string =>
+  line.replace(/--member \S+/u, '').replace(/restore \S+ (--from \S+ )(--cluster \S+ )?/u, 'restore ');
+
+describe('the order of the steps', () => {
+  test('stops the clients and every etcd before the first restore, and starts the clients after the check', () => {
+    expect(names(planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })))).toEqual([
+      'fetch',
+      'stop-clients',
+      'stop-etcd',
+      'restore',
+      'configure',
+      'start-etcd',
+      'check',
+      'start-clients',
+      'restart-caches',
+      'clean-up',
+    ]);
+  });
+
+  test.each(['rke2', 'k3s'] as const)('%s restores on one server with its own procedure', (platform) => {
+    const plan = planRestore(plannedInput({ platform }));
+    expect(names(plan)).toEqual([
+      'export',
+      'stop-clients',
+      'reset',
+      'start-first',
+      'move-db',
+      'start-others',
+      'restart-caches',
+      'clean-up',
+    ]);
+    expect(plan.members).toEqual([]);
+    expect(stepOf(plan, 'reset').commands).toEqual([
+      `${platform} server --cluster-reset --cluster-reset-restore-path=/var/tmp/etcd-warden-restore/${PLANNED_ID}.db`,
+    ]);
+    expect(stepOf(plan, 'move-db').commands.join('\n')).not.toContain('rm ');
+    // The notes list every setting that can make the reset fail, and the unit settings that the reset does not read.
+    const { notes } = stepOf(plan, 'reset');
+    const reset = notes.join('\n');
+    for (const location of [`/etc/rancher/${platform}/config.yaml.d`, '--server in the unit', `${platform.toUpperCase()}_URL`])
+      expect(reset).toContain(location);
+    expect(reset).toMatch(/neither the unit's flags nor its environment.*--data-dir/u);
+    expect(stepOf(plan, 'restart-caches').notes.join('\n')).toContain(`delete secret NODE.node-password.${platform}, `);
+  });
+});
+
+describe('RKE2', () => {
+  test('with servers that run only etcd, waits for an API server only where one runs', () => {
+    const plan = planRestore(plannedInput({ platform: 'rke2', rancherNode: { managedBy: undefined, splitRoles: true } }));
+    expect(names(plan).slice(3, 7)).toEqual(['start-first', 'move-db', 'start-api-servers', 'start-others']);
+    expect(stepOf(plan, 'start-first').commands).toEqual(['systemctl start --no-block rke2-server']);
+    expect(stepOf(plan, 'start-api-servers').commands.join()).toContain('/readyz');
+  });
+
+  test('leaves the restore to Rancher if Rancher manages the cluster', () => {
+    const plan = planRestore(plannedInput({ platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }));
+    expect(plan.warnings[0]).toMatch(/^Rancher manages this cluster \(\/marker exists\).*Never run `rke2 server --cluster-reset`/u);
+    expect(plan.steps.flatMap(({ commands }) => commands).join()).not.toMatch(/cluster-reset|systemctl/u);
+    expect(stepOf(plan, 'place-snapshot').commands[0]).toContain(`/var/lib/rancher/rke2/server/db/snapshots/${PLANNED_ID}.db`);
+    expect(stepOf(plan, 'rancher-restore').notes[0]).toContain(`name: ${PLANNED_ID}.db`);
+  });
+});
+
+describe('every command on every platform', () => {
+  const inputs = PLATFORMS.flatMap((platform) =>
+    [true, false, undefined].flatMap((kubernetes) =>
+      [
+        plannedSource({ kubernetes }),
+        plannedSource({ kubernetes, kind: 'file', name: "/srv/it's here/snap.db", stores: [], cluster: undefined }),
+      ].map((source): PlanInput => plannedInput({ platform, source })),
+    ),
+  );
+
+  test('is valid shell syntax', () => {
+    const lines = inputs.map(planRestore).flatMap(({ steps, members }) => [
+      ...steps.flatMap(({ commands, notes }) => [
+        ...commands,
+        ...notes.flatMap((note) =>
+          note
+            .split('\n')
+            .slice(1)
+            .filter((line) => !line.startsWith('- ')),
+        ),
+      ]),
+      ...members.flatMap(({ restore, fetch, etcdutl }) => [restore, ...fetch, ...(etcdutl.possible ? etcdutl.commands : [])]),
+    ]);
+    expect(lines.length).toBeGreaterThan(100);
+    execFileSync('bash', ['-n'], { input: [...new Set(lines)].join('\n') });
+  });
+
+  test('needs neither crictl nor pgrep, and has a deadline if it waits', () => {
+    const lines = inputs.map(planRestore).flatMap(({ steps }) => steps.flatMap(({ commands }) => commands));
+    expect(lines.filter((line) => /crictl|pgrep/u.test(line))).toEqual([]);
+    const waits = lines.filter((line) => /\b(?:until|while)\b|systemctl (?:re)?start (?:rke2|k3s)/u.test(line));
+    expect(waits).not.toEqual([]);
+    expect(waits.filter((line) => !/\btimeout \d/u.test(line))).toEqual([]);
+  });
+
+  test('survives a JSON round trip', () => {
+    for (const plan of inputs.map(planRestore)) expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
+  });
+
+  test('never removes an etcd directory', () => {
+    const removed = inputs
+      .map(planRestore)
+      .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
+    expect(new Set(removed)).toEqual(new Set(['rm -r /var/tmp/etcd-warden-restore']));
+  });
+});
+
+describe('the restore command for each host', () => {
+  test('is the same on all hosts except for the member', () => {
+    const plan = planRestore(
+      plannedInput({
+        attempt: 2,
+        content: {
+          ...FULL_CONTENT,
+          revision: 11000n,
+          only: [Buffer.from('/registry/')],
+          without: [Buffer.from("/it's/")],
+          defragmented: true,
+          bump: 'none',
+        },
+        requestedBuilder: 'native',
+        owner: 'etcd:etcd',
+        acceptSuspect: true,
+      }),
+    );
+    const [first = '', ...others] = plan.members.map(({ restore }) => restore);
+    expect(first).toMatchInlineSnapshot(
+      `"etcd-warden restore 20261122T100000123Z-k3f9qa --from /var/backups/etcd --member m1 --initial-cluster m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --data-dir /var/lib/etcd --attempt 2 --revision 11000 --only /registry/ --without '/it'\\''s/' --defragmented --no-bump --etcd-version 3.6 --builder native --owner etcd:etcd --accept-suspect --replace"`,
+    );
+    for (const other of others) expect(common(other)).toBe(common(first));
+  });
+
+  test('includes a token that was given, but not a derived token', () => {
+    expect(planRestore(plannedInput()).members[0]?.restore).not.toContain('--initial-cluster-token');
+    const given = planRestore(plannedInput({ tokenGiven: true }));
+    for (const { restore } of given.members) expect(restore).toContain(`--initial-cluster-token ${given.token}`);
+    expect(given.tokenFrom).toBe('given');
+  });
+
+  test('omits --replace if the data directory is empty', () => {
+    const input = plannedInput();
+    const empty = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
+    for (const { restore } of empty.members) expect(restore).not.toContain('--replace');
+  });
+
+  test('is a single command for members on one host whose directories differ only by member name, so the backup is read once', () => {
+    const input = plannedInput();
+    const here = (dataDir: (name: string) => string, walDir?: (name: string) => string): PlanStep[] =>
+      planRestore({
+        ...input,
+        targets: input.targets.map((target) => ({
+          ...target,
+          here: true,
+          occupied: false,
+          dataDir: dataDir(target.member),
+          walDir: walDir?.(target.member),
+        })),
+      }).steps.filter(({ name }) => name === 'restore');
+    const [together, ...more] = here(
+      (name) => `/srv/${name}/data`,
+      (name) => `/wal/${name}`,
+    );
+    expect(more).toEqual([]);
+    expect(together?.commands[0]).toContain('--member m1 --member m2 --member m3 --initial-cluster');
+    expect(together?.commands[0]).toContain("--data-dir '/srv/{member}/data' --wal-dir '/wal/{member}'");
+    expect(here((name) => (name === 'm1' ? '/srv/m1' : `/other/${name}`))).toHaveLength(3);
+    expect(here(() => '/srv/data')).toHaveLength(3);
+    expect(
+      here(
+        (name) => `/srv/${name}`,
+        () => '/wal',
+      ),
+    ).toHaveLength(3);
+  });
+
+  test('mentions the configuration file that the other hosts need', () => {
+    const stores = [{ name: 'bucket', address: 's3://bucket/prefix', local: false, objects: [] }];
+    const plan = planRestore(
+      plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml', '--cluster', 'main'] }),
+    );
+    expect(plan.steps.filter(({ name }) => name === 'restore').map(({ notes }) => notes)).toEqual([
+      [],
+      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
+      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
+    ]);
+    expect(memberOf(plan, 'm2').restore).toContain(`restore ${PLANNED_ID} --config /etc/w.yaml --cluster main --member m2`);
+  });
+});
+
+describe('copying the backup to the other hosts', () => {
+  test('is unnecessary if they can reach a store that holds the backup', () => {
+    const stores = [...plannedSource().stores, { name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
+    const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
+    expect(names(plan)).not.toContain('fetch');
+    expect(stepOf(plan, 'clean-up').commands).toEqual(["find /var/lib -maxdepth 2 -name '*.before-restore-*'"]);
+  });
+
+  test('copies the stored objects, so the backup keeps its ID and stays encrypted', () => {
+    const plan = planRestore(
+      plannedInput({
+        source: plannedSource({ encrypted: true }),
+        sourceFlags: ['--from', '/var/backups/etcd', '--identity-file', '/etc/id.txt'],
+      }),
+    );
+    expect(memberOf(plan, 'm1').fetch).toEqual([]);
+    expect(memberOf(plan, 'm2').fetch).toMatchInlineSnapshot(`
+      [
+        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && tar -C /var/tmp/etcd-warden-restore -xf -'",
+      ]
+    `);
+    expect(memberOf(plan, 'm2').restore).toContain(
+      '--from /var/tmp/etcd-warden-restore --cluster main --identity-file /etc/id.txt --member m2',
+    );
+    expect(plan.warnings.join('\n')).toContain('every host that runs a restore needs the identity');
+  });
+
+  test('does not copy the identity, and notes that the other hosts need it', () => {
+    const notes = (sourceFlags: readonly string[]): string[] =>
+      planRestore(plannedInput({ source: plannedSource({ encrypted: true }), sourceFlags })).steps.flatMap(
+        ({ name, member, notes: stepNotes }) => (name === 'restore' && member === 'm2' ? stepNotes : []),
+      );
+    expect(notes(['--config', '/etc/w.yaml'])).toEqual([expect.stringContaining('add --identity-file FILE')]);
+    expect(notes(['--identity-file', '/id'])).toEqual([]);
+  });
+
+  test("keeps the name of a file, and adds a note if the member's host is unknown", () => {
+    const input = plannedInput({
+      source: plannedSource({ kind: 'file', name: '/srv/snap one.db', stores: [], cluster: undefined }),
+      sourceFlags: [],
+    });
+    const plan = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, here: undefined })) });
+    expect(memberOf(plan, 'm3').fetch).toEqual([
+      `ssh 10.0.0.3 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > '\\''/var/tmp/etcd-warden-restore/snap one.db'\\''' < '/srv/snap one.db'`,
+    ]);
+    expect(memberOf(plan, 'm3').restore).toMatch(/^etcd-warden restore '\/var\/tmp\/etcd-warden-restore\/snap one\.db' --member m3 /u);
+    expect(stepOf(plan, 'fetch').notes).toEqual([
+      'if the member is on this host, skip this step and use /srv/snap one.db instead of the copy in its restore command',
+    ]);
+  });
+});
+
+describe('a host without etcd-warden', () => {
+  const procedure = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
+    memberOf(planRestore(plannedInput(changes)), 'm2').etcdutl;
+  const commands = (changes: Partial<PlanInput>): readonly string[] => {
+    const found = procedure(changes);
+    return found.possible ? found.commands : [];
+  };
+
+  test('restores the same member with etcdutl, using the same token', () => {
+    const { token } = planRestore(plannedInput());
+    expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
+      [
+        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db'",
+        "[ ! -e /var/lib/etcd ] || mv /var/lib/etcd /var/lib/etcd.before-restore-20261123T010000000Z",
+        "etcdutl snapshot restore /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
+        "[ ! -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R --reference=/var/lib/etcd.before-restore-20261123T010000000Z /var/lib/etcd",
+        "[ -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R "$(systemctl show --property=User --value etcd):" /var/lib/etcd",
+      ]
+    `);
+  });
+
+  test('also moves the WAL directory aside', () => {
+    const input = plannedInput();
+    const found = commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })) });
+    expect(found).toContain('[ ! -e /wal ] || mv /wal /wal.before-restore-20261123T010000000Z');
+    expect(found.join('\n')).toContain('--wal-dir=/wal');
+  });
+
+  test('makes the etcd user the owner of the data and WAL directories, even if they did not exist before', () => {
+    const input = plannedInput();
+    const owners = (changes: Partial<PlanInput>): string =>
+      commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })), ...changes })
+        .filter((line) => line.includes('chown'))
+        .join('\n');
+    const oldDir = '/var/lib/etcd.before-restore-20261123T010000000Z';
+    expect(owners({ owner: 'etcd:etcd' })).toBe('chown -R etcd:etcd /var/lib/etcd /wal');
+    expect(owners({ platform: 'systemd', unit: 'etcd-a' })).toBe(
+      [
+        `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} /var/lib/etcd /wal`,
+        `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value etcd-a):" /var/lib/etcd /wal`,
+      ].join('\n'),
+    );
+    expect(owners({ platform: 'plain' })).toContain('--reference=/var/lib /var/lib/etcd /wal');
+  });
+
+  test('uses etcdctl for etcd 3.4, with a note about what etcdctl leaves behind', () => {
+    const found = procedure({ minor: '3.4' });
+    expect(found.possible && found.commands[2]).toMatch(/^ETCDCTL_API=3 etcdctl snapshot restore /u);
+    expect(found.possible && found.notes.join('\n')).toContain('leaves the members of the old cluster');
+  });
+
+  test('must disarm the alarm that etcdutl keeps', () => {
+    const found = procedure({ source: plannedSource({ alarms: ['NOSPACE'] }) });
+    expect(found.possible && found.notes.join('\n')).toContain('etcdctl alarm disarm');
+  });
+
+  test.each([
+    ['an older revision', { content: { ...FULL_CONTENT, revision: 11000n } }, 'latest revision'],
+    ['only some keys', { content: { ...FULL_CONTENT, only: [Buffer.from('/a')] } }, 'all keys'],
+    ['all keys but some', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, 'all keys'],
+    ['with a revision bump', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
+    ['Kubernetes keys', { source: plannedSource({ kubernetes: true }) }, 'the restore bumps revisions, and'],
+    [
+      'a backup that may contain Kubernetes keys',
+      { source: plannedSource({ kubernetes: undefined }) },
+      'if the backup contains Kubernetes keys',
+    ],
+  ] satisfies [string, Partial<PlanInput>, string][])('cannot restore %s', (_, changes, reason) => {
+    expect(procedure(changes)).toEqual({ possible: false, reason: expect.stringContaining(reason) });
+  });
+
+  test('can restore Kubernetes data if revisions are not bumped', () => {
+    expect(procedure({ content: { ...FULL_CONTENT, bump: 'none' }, source: plannedSource({ kubernetes: true }) }).possible).toBe(true);
+  });
+});
+
+describe('the etcd startup configuration', () => {
+  test('is the same as flags and as environment variables', () => {
+    const { flags, environment } = memberOf(planRestore(plannedInput()), 'm2');
+    expect(flags.map((flag) => flag.replace(/^--/u, '').split('=')[0])).toEqual(
+      Object.keys(environment).map((name) =>
+        name
+          .replace(/^ETCD_/u, '')
+          .toLowerCase()
+          .replaceAll('_', '-'),
+      ),
+    );
+    expect(flags.map((flag) => flag.slice(flag.indexOf('=') + 1))).toEqual(Object.values(environment));
+  });
+
+  test('never uses `new`, because an empty directory would become an empty member that the other members accept', () => {
+    for (const platform of PLATFORMS)
+      for (const { flags, environment } of planRestore(plannedInput({ platform })).members) {
+        expect(flags).toContain('--initial-cluster-state=existing');
+        expect(environment['ETCD_INITIAL_CLUSTER_STATE']).toBe('existing');
+      }
+  });
+
+  test('listens on IP addresses, because etcd cannot bind to a host name', () => {
+    const { flags } = memberOf(
+      planRestore(plannedInput({}, 'm1=http://etcd-1.example:2380,m2=http://[2001:db8::2]:2380,m3=http://localhost:2380')),
+      'm1',
+    );
+    expect(flags).toContain('--listen-peer-urls=http://0.0.0.0:2380');
+    expect(flags).toContain('--initial-advertise-peer-urls=http://etcd-1.example:2380');
+    const [short] = planRestore(plannedInput({}, 'm1=http://t:2380')).members;
+    expect(short?.flags).toContain('--listen-peer-urls=http://0.0.0.0:2380');
+    const others = planRestore(plannedInput({}, 'm1=http://[2001:db8::2]:2380,m2=http://localhost:2380')).members;
+    expect(others.map(({ flags: [, , listen] }) => listen)).toEqual([
+      '--listen-peer-urls=http://[2001:db8::2]:2380',
+      '--listen-peer-urls=http://localhost:2380',
+    ]);
+  });
+
+  test('uses the given client URLs, the configured endpoints, or a port next to the peer port with a warning', () => {
+    const input = plannedInput({ endpoints: ['https://10.0.0.2:4001', 'https://10.0.0.9:2379'] });
+    const targets = input.targets.map((target) => (target.member === 'm1' ? { ...target, clientUrls: ['https://10.0.0.1:5000'] } : target));
+    const plan = planRestore({ ...input, targets });
+    expect(plan.members.map(({ clientUrls }) => clientUrls)).toEqual([
+      ['https://10.0.0.1:5000'],
+      ['https://10.0.0.2:4001'],
+      ['https://10.0.0.3:2379'],
+    ]);
+    expect(plan.warnings).toContain('the client URLs are guessed from the peer ports: change them if needed');
+    const loopback = plannedInput(
+      { endpoints: ['http://127.0.0.1:1', 'http://127.0.0.1:2'] },
+      'm1=http://127.0.0.1:11,m2=http://127.0.0.1:12',
+    );
+    expect(planRestore(loopback).members.map(({ clientUrls }) => clientUrls)).toEqual([['http://127.0.0.1:10'], ['http://127.0.0.1:13']]);
+  });
+
+  const configured = (changes: Partial<PlanInput>, members?: string): [member: string | undefined, lines: string[]][] =>
+    planRestore(plannedInput(changes, members))
+      .steps.filter(({ name }) => name === 'configure')
+      .map(({ member, notes }) => [member, notes.flatMap((note) => note.split('\n').slice(1))]);
+
+  test('is printed once: first the shared settings, then those of each member', () => {
+    const [shared, ...own] = configured({ platform: 'kubeadm' });
+    expect(shared).toEqual([undefined, ['- --data-dir=/var/lib/etcd']]);
+    expect(own[1]).toEqual(['m2', ['- --name=m2', '- --initial-advertise-peer-urls=https://10.0.0.2:2380']]);
+    for (const form of ['flag', 'variable', 'file'] as const) {
+      const lines = configured({ form }).flatMap(([, found]) => found);
+      expect(new Set(lines).size).toBe(lines.length);
+      expect(lines).toHaveLength(4 + 3 * 5);
+    }
+  });
+
+  test('is written in the form that this host uses', () => {
+    const first = (form: PlanInput['form']): string | undefined => configured({ form }, 'm1=http://10.0.0.1:2380')[0]?.[1][0];
+    expect([undefined, 'variable', 'file'].map((form) => first(form as PlanInput['form']))).toEqual([
+      '--name=m1',
+      'ETCD_NAME="m1"',
+      'name: "m1"',
+    ]);
+  });
+});
+
+describe('stopping and starting', () => {
+  test('uses the configured systemd unit', () => {
+    const plan = planRestore(plannedInput({ unit: 'etcd-member' }));
+    expect(stepOf(plan, 'stop-etcd').commands).toEqual(['systemctl stop etcd-member', '! systemctl is-active etcd-member']);
+    expect(stepOf(plan, 'start-etcd').commands).toEqual(['systemctl start --no-block etcd-member']);
+  });
+
+  test('moves static pods out of the manifests directory and waits until their processes have exited', () => {
+    const plan = planRestore(plannedInput({ platform: 'kubeadm' }));
+    expect(stepOf(plan, 'stop-etcd').commands).toEqual([
+      'mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
+      'systemctl restart kubelet && sleep 3',
+      expect.stringContaining('listen-peer-urls'),
+      expect.stringContaining('/cmdline'),
+      expect.stringContaining('kill $pid'),
+      expect.stringContaining('timeout 180'),
+    ]);
+    expect(stepOf(plan, 'stop-clients').title).toBe('stop the API servers');
+    expect(stepOf(plan, 'check').commands[0]).toContain('--cacert /etc/kubernetes/pki/etcd/ca.crt');
+  });
+
+  test('prints the complete etcd command line on the plain platform', () => {
+    const https = planRestore(plannedInput({ platform: 'plain' }));
+    expect(stepOf(https, 'stop-etcd').commands).toEqual([]);
+    const starts = https.steps.filter(({ name }) => name === 'start-etcd');
+    expect(starts.map(({ member }) => member)).toEqual(['m1', 'm2', 'm3']);
+    expect(starts[0]?.commands[0]).toMatch(/^etcd --name=m1 --data-dir=\/var\/lib\/etcd .*--initial-cluster-state=existing$/u);
+    expect(starts[0]?.notes).toEqual(['add any other flags that this member needs, such as the certificate flags']);
+    const http = planRestore(plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380'));
+    expect(stepOf(http, 'start-etcd').notes).toEqual(['add any other flags that this member needs']);
+  });
+
+  test('mentions the API servers unless the backup has no Kubernetes keys', () => {
+    const titles = (kubernetes: boolean | undefined): string[] => {
+      const plan = planRestore(plannedInput({ source: plannedSource({ kubernetes }) }));
+      return [stepOf(plan, 'stop-clients').title, stepOf(plan, 'start-clients').title];
+    };
+    expect(titles(true)).toEqual(['stop the API servers', 'start the API servers']);
+    expect(titles(undefined)).toEqual(['stop the clients (for Kubernetes, the API servers)', 'start the API servers']);
+    expect(titles(false)).toEqual(['stop everything that writes to this cluster', 'start the clients']);
+  });
+
+  test('runs the check with flags that reach the members, regardless of the configuration file on that host', () => {
+    const plan = planRestore(plannedInput({ platform: 'kubeadm', accessFlags: ['--cacert', '/ca'] }));
+    expect(stepOf(plan, 'check').commands).toEqual([
+      'etcd-warden restore --check --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379 --record /var/lib/etcd.restore.json --cacert /ca',
+    ]);
+    const [configured] = stepOf(planRestore(plannedInput({ accessFlags: ['--config', '/etc/w.yaml'] })), 'check').commands;
+    expect(configured).toMatch(/ --check https:.* --config \/etc\/w\.yaml$/u);
+    // A configuration file in the default location needs no flag, and --endpoints would cause it to be ignored.
+    const [usual] = stepOf(planRestore(plannedInput({ platform: 'kubeadm', configured: true })), 'check').commands;
+    expect(usual).toMatch(/ --check https:\S+ --record \S+$/u);
+  });
+});
+
+describe('the revision bump', () => {
+  const revisions = (changes: Partial<PlanInput>): RestorePlan['revisions'] => planRestore(plannedInput(changes)).revisions;
+  const of = (kubernetes: boolean | undefined, revision: string | undefined = '12345'): Partial<PlanInput> => ({
+    source: plannedSource({ kubernetes, revision }),
+  });
+
+  test('applies to Kubernetes data, and reports both revisions and the reason', () => {
+    expect(revisions(of(true))).toEqual({
+      raised: 'yes',
+      by: '1000000000',
+      from: '12345',
+      to: '1000012345',
+      why: expect.stringContaining('ErrCompacted'),
+    });
+    expect(revisions(of(undefined))).toMatchObject({ raised: 'if-kubernetes', to: '1000012345' });
+    expect(revisions({ source: { ...plannedSource({ kubernetes: true }), revision: undefined } })).toEqual({
+      raised: 'yes',
+      by: '1000000000',
+      why: expect.any(String),
+    });
+    expect(revisions(of(false))).toEqual({ raised: 'no', why: expect.stringContaining('no Kubernetes keys') });
+  });
+
+  test('uses the requested amount, starting from the restored revision', () => {
+    expect(revisions({ content: { ...FULL_CONTENT, revision: 11000n, bump: { by: 10n } } })).toMatchObject({
+      raised: 'yes',
+      from: '11000',
+      to: '11010',
+    });
+  });
+
+  test('is skipped with --no-bump, with a warning for Kubernetes', () => {
+    const content = { ...FULL_CONTENT, bump: 'none' } as const;
+    expect(revisions({ content, ...of(true) }).why).toContain('restart all of them');
+    expect(revisions({ content, ...of(false) })).toEqual({ raised: 'no', why: '--no-bump was given.' });
+  });
+
+  test('is not done by RKE2 and k3s, so every caching client is restarted', () => {
+    const plan = planRestore(plannedInput({ platform: 'k3s', ...of(true) }));
+    expect(plan.revisions).toMatchObject({ raised: 'no' });
+    expect(stepOf(plan, 'restart-caches').commands[0]).toBe('timeout 15m systemctl restart k3s-agent');
+  });
+
+  test('does not replace the restart of caches that do not use watches', () => {
+    const [withBump, withoutBump] = [true, false].map((bumped) =>
+      stepOf(planRestore(plannedInput({ content: { ...FULL_CONTENT, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
+    );
+    expect(withBump?.why).toContain('most clients detect');
+    expect(withoutBump?.why).toContain('miss the restored data');
+  });
+});
+
+describe('the warnings of a plan', () => {
+  const warned = (changes: Partial<PlanInput>, members?: string): string => planRestore(plannedInput(changes, members)).warnings.join('\n');
+
+  test('say that keys with a lease return, except for Kubernetes', () => {
+    expect(warned({ source: plannedSource({ kubernetes: false }) })).toMatch(/keys with a lease return.*--without/);
+    expect(warned({ source: plannedSource({ kubernetes: true }) })).not.toContain('with a lease');
+  });
+
+  test('report why the backup is suspect, and its alarms', () => {
+    expect(warned({ source: plannedSource({ suspect: 'no member agreed', alarms: ['CORRUPT', 'NOSPACE'] }) })).toMatch(
+      /suspect: no member agreed[^]*CORRUPT alarm was active[^]*NOSPACE alarm was active/u,
+    );
+  });
+
+  test('report the gap between the backup and the requested time', () => {
+    const plan = planRestore(plannedInput({ source: plannedSource({ askedTime: '2026-11-22T11:00:00.123Z' }) }));
+    expect(plan.source.gapMs).toBe(3_600_000);
+    expect(plan.warnings.join()).toContain('older than the requested time');
+    expect(planRestore(plannedInput()).source.gapMs).toBeUndefined();
+  });
+
+  test('note that the NOSPACE alarm does not need to be disarmed', () => {
+    const notes = (alarms: readonly string[]): readonly string[] =>
+      stepOf(planRestore(plannedInput({ source: plannedSource({ alarms }) })), 'check').notes;
+    expect(notes(['NOSPACE'])).toEqual(['the restore cleared the NOSPACE alarm, so you do not need to disarm it']);
+    expect(notes([])).toEqual([]);
+  });
+
+  test('note that users and passwords come from the backup', () => {
+    expect(warned({ source: plannedSource({ auth: true }) })).toContain('users, roles and passwords');
+  });
+
+  test('note that an even number of members has no advantage', () => {
+    expect(warned({}, 'm1=http://10.0.0.1:1,m2=http://10.0.0.2:1')).toContain(
+      'a cluster of 2 members tolerates no more failures than a cluster of 1',
+    );
+    expect(warned({})).not.toContain('use an odd number');
+  });
+
+  test('note that members on localhost are not reachable from other hosts', () => {
+    expect(warned({}, 'default=http://localhost:2380')).toContain('list the members with --initial-cluster');
+    expect(warned({ platform: 'rke2' }, 'default=http://localhost:2380')).not.toContain('--initial-cluster');
+  });
+
+  test('note the assumption that all hosts are set up alike', () => {
+    expect(warned({})).toContain('are set up like this one (systemd, etcd 3.6)');
+    const alone = plannedInput({}, 'm1=http://10.0.0.1:2380');
+    expect(planRestore(alone).warnings.join()).not.toContain('like this one');
+  });
+
+  test('explain how to send the snapshot file to the first RKE2 server', () => {
+    const note = (input: PlanInput): string => stepOf(planRestore(input), 'export').notes.join('\n');
+    expect(note(plannedInput({ platform: 'rke2' }))).toContain('| ssh 10.0.0');
+    expect(note(plannedInput({ platform: 'rke2' }, 'default=http://localhost:2380'))).toContain('| ssh FIRST-SERVER');
+    const bucket = plannedSource({ stores: [{ name: 'b', address: 's3://b', local: false, objects: [] }] });
+    expect(note(plannedInput({ platform: 'rke2', source: bucket }))).not.toContain('ssh');
+  });
+});
+
+describe('the list of what a snapshot does not contain', () => {
+  const what = (changes: Partial<PlanInput>): string =>
+    planRestore(plannedInput(changes))
+      .notInSnapshot.map((each) => `${each.what}: ${each.where}`)
+      .join('\n');
+
+  test('includes the PKI, service account keys and encryption provider for Kubernetes', () => {
+    expect(what({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })).toMatch(
+      /pki\/etcd[^]*manifests\/etcd\.yaml[^]*service account keys[^]*--encryption-provider-config/u,
+    );
+  });
+
+  test('includes only the certificates and settings for standalone etcd', () => {
+    expect(what({})).toContain('--trusted-ca-file');
+    expect(what({})).not.toContain('service account');
+  });
+
+  test('gives one command to retrieve the files stored with the backup', () => {
+    const sums = { bytes: 1, sha256: 'd'.repeat(64), crc32: '0123abcd' };
+    const files = { host: 'm1', paths: ['/etc/kubernetes'], count: 30, plainBytes: 1, ...sums };
+    const source = plannedSource({ files });
+    expect(what({ source, sourceFlags: ['--from', '/my backups'] }).split('\n')[0]).toBe(
+      `stored with this backup: 30 files and directories from m1, under /etc/kubernetes: etcd-warden export ${source.name} --files ./host-files --from '/my backups'`,
+    );
+  });
+
+  test('includes the server token for RKE2', () => {
+    expect(what({ platform: 'rke2' })).toContain('/var/lib/rancher/rke2/server/token');
+  });
+});
+
+test('a plan reports the token, cluster ID and member IDs as etcd prints them', () => {
+  const plan = planRestore(plannedInput());
+  expect(plan.clusterId).toMatch(/^[1-9a-f][0-9a-f]*$/u);
+  expect(plan.members.map(({ name, id }) => [name, /^[1-9a-f][0-9a-f]*$/u.test(id)])).toEqual([
+    ['m1', true],
+    ['m2', true],
+    ['m3', true],
+  ]);
+  expect(plan.initialCluster).toBe('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380');
+  expect(planRestore(plannedInput({ attempt: 2 })).clusterId).not.toBe(plan.clusterId);
+});

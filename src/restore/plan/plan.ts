@@ -1,0 +1,80 @@
+/** Creates a restore plan with all commands for every host. This module is pure: it reads nothing but its input. */
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
+import { initialClusterOf } from '../build/identity.ts';
+import { memberPlans } from './members.ts';
+import { gapMs, notInSnapshot, warnings, withLeftOut } from './notes.ts';
+import { prepareHosts } from './prepare-hosts.ts';
+import { managedSteps } from './rancher-managed.ts';
+import { rancherSteps } from './rancher.ts';
+import { memberSteps } from './steps.ts';
+import type { PlanInput, PlanParts, PlannedRevisionBump, RestorePlan } from './types.ts';
+
+export function planRestore(input: PlanInput): RestorePlan {
+  const { source, cluster, platform } = input;
+  const { rancher } = PLATFORM_TABLE[platform];
+  const revisions = planRevisionBump(input);
+  const { members, steps, jobs } =
+    input.planPods !== undefined
+      ? input.planPods(input, revisions)
+      : rancher !== undefined
+        ? {
+            members: [],
+            steps: input.rancherNode?.managedBy === undefined ? rancherSteps(input, rancher, revisions) : managedSteps(input, rancher),
+          }
+        : planHosts(input, revisions);
+  const { stores, ...facts } = source;
+  return {
+    source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
+    attempt: input.attempt,
+    token: cluster.token,
+    tokenFrom: input.tokenGiven ? 'given' : 'derived',
+    clusterId: cluster.clusterId.toString(16),
+    initialCluster: initialClusterOf(cluster),
+    etcd: { minor: input.minor, reason: input.minorReason },
+    builder: input.builder,
+    platform: { name: platform, reason: input.platformReason },
+    revisions,
+    warnings: warnings(input),
+    members,
+    steps: withLeftOut([...prepareHosts(input), ...steps], source),
+    ...(jobs === undefined ? {} : { jobs }),
+    notInSnapshot: notInSnapshot(input),
+  };
+}
+
+function planHosts(input: PlanInput, revisions: PlannedRevisionBump): PlanParts {
+  const members = memberPlans(input);
+  return { members, steps: memberSteps(input, members, revisions) };
+}
+
+const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
+const BUMP_EFFECT =
+  'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes) and relists. The bump cannot be undone.';
+
+function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevisionBump {
+  if (PLATFORM_TABLE[platform].rancher !== undefined)
+    return {
+      raised: 'no',
+      why: `the ${platform} restore procedure does not bump revisions. ${REVISION_CACHE_REASON}, so they must be restarted.`,
+    };
+  const { bump } = content;
+  const { kubernetes } = source;
+  if (bump === 'none') {
+    const danger = kubernetes === false ? '' : ` ${REVISION_CACHE_REASON}: restart all of them before you rely on the cluster.`;
+    return { raised: 'no', why: `--no-bump was given.${danger}` };
+  }
+  if (bump === 'auto' && kubernetes === false)
+    return { raised: 'no', why: 'the backup contains no Kubernetes keys. If other clients cache revisions, use --bump-revision.' };
+  const by = bump === 'auto' ? DEFAULT_REVISION_BUMP : bump.by;
+  const from = content.revision ?? (source.revision === undefined ? undefined : BigInt(source.revision));
+  const numbers = { by: String(by), ...(from === undefined ? {} : { from: String(from), to: String(from + by) }) };
+  if (bump !== 'auto') return { raised: 'yes', ...numbers, why: `as requested. ${BUMP_EFFECT}` };
+  if (kubernetes === true)
+    return { raised: 'yes', ...numbers, why: `the backup contains Kubernetes keys: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}` };
+  return {
+    raised: 'if-kubernetes',
+    ...numbers,
+    why: `if the backup contains Kubernetes keys, which is known only once it has been read: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}`,
+  };
+}

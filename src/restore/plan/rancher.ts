@@ -1,0 +1,156 @@
+/**
+ * Builds the steps of a restore on RKE2 and k3s. Both set the names, URLs and certificates of the etcd members
+ * themselves, so they cannot use a data directory built by etcd-warden. One server restores an unencrypted snapshot
+ * file with cluster-reset, and the other servers join it.
+ *
+ * Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
+ * documentation of both (`etcd-snapshot`, `backup_restore`).
+ */
+import { STAGING_DIR } from '../build/paths.ts';
+import { beforeRestorePath, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts, sourceCommand } from './commands.ts';
+import type { Rancher } from '../../platform/rancher.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
+import { quote } from '../../util/quote.ts';
+import { command, hostOf, ssh } from './shell.ts';
+import { step } from './step.ts';
+import { restartCaches } from './steps.ts';
+import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+
+const FIRST_SERVER = 'the first server';
+const OTHER_SERVERS = 'each of the other servers that run etcd';
+
+export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: PlannedRevisionBump): PlanStep[] {
+  const { source, sourceFlags, time } = input;
+  const { name: platform, unit, kubectl, port, config, server } = rancher;
+  const { stop, start, revive } = PLATFORM_TABLE[platform];
+  const splitRoles = input.rancherNode?.splitRoles === true;
+  const db = `${server}/db`;
+  const file = exportedFile(input);
+  const exported = (to: string): string => sourceCommand(input, 'export', source.name, to, ...sourceFlags);
+  return [
+    step({
+      name: 'export',
+      title: 'export the backup to a snapshot file',
+      why: `${platform} restores from a plain snapshot file. The export also verifies the backup`,
+      where: FIRST_SERVER,
+      commands: [`type ${platform} && (${MAKE_STAGING_DIR} && ${exported(file)})`],
+      notes: [
+        `if ${platform} is not found, add its directory to PATH on every server: /usr/local/bin or ${platform === 'rke2' ? '/opt/rke2/bin' : '/opt/bin'}`,
+        `do not use this plan if Rancher provisioned the cluster, that is, if the servers have ${config}.d/50-rancher.yaml. Create the plan on one of them instead`,
+        `the first server is the one that ran etcd and has no \`server:\` in ${config}`,
+        ...(needsCopyToHosts(input)
+          ? [
+              `if the first server is a different host, run this command on this host instead:\n${exported('-')} | ${ssh(firstHost(input), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
+            ]
+          : []),
+        'the file is not encrypted and contains every secret in the cluster',
+      ],
+    }),
+    step({
+      name: 'stop-clients',
+      title: `stop ${platform}`,
+      why: 'stop all servers before the reset: a server that is still running keeps the old cluster alive',
+      where: 'every server',
+      ...stop(unit),
+      notes:
+        platform === 'rke2'
+          ? [
+              'containers keep running when the service stops, including the old etcd and API server. rke2-killall.sh stops all containers on the server, including workloads',
+            ]
+          : ['the API server and etcd stop with the service; workload containers keep running'],
+    }),
+    step({
+      name: 'reset',
+      title: `restore the snapshot file with ${platform}`,
+      why: `${platform} moves ${db}/etcd aside (etcd-old-...), restores the file, and makes this server the only member. Then it exits`,
+      where: FIRST_SERVER,
+      commands: [command(platform, 'server', '--cluster-reset', `--cluster-reset-restore-path=${file}`)],
+      // The exit code is 0 even after a failure.
+      answer: '"Managed etcd cluster membership has been reset" near the end; if this line is missing, nothing was restored',
+      notes: [
+        `the reset refuses to run if \`server:\` is set in ${config} or ${config}.d, as --server in the unit, or as ${platform.toUpperCase()}_URL in the unit's environment. If every server has this setting, remove it from this server permanently`,
+        `the reset reads the configuration file, but neither the unit's flags nor its environment: add the settings that \`systemctl cat ${unit}\` shows to this command, especially --data-dir and --token`,
+        `if this host was not a server of the old cluster, add --token with the old server token (${server}/token), which decrypts the certificates and keys in the snapshot`,
+        'if the configuration has etcd-s3, add --etcd-s3=false; otherwise the reset looks for the path in the bucket',
+        `if the command reports an earlier reset, run: rm ${db}/reset-flag`,
+      ],
+    }),
+    step({
+      name: 'start-first',
+      title: `start ${platform}`,
+      why: 'it runs as the only member until the other servers join it',
+      where: FIRST_SERVER,
+      ...(splitRoles
+        ? { commands: revive(unit), notes: ['a server that runs only etcd has no API server to wait for'] }
+        : {
+            commands: [...revive(unit), waitForApiServer(kubectl)],
+            answer: '"ok"',
+            notes: ['if this server runs only etcd (`disable-apiserver`), do not wait: start the servers with `disable-etcd` instead'],
+          }),
+    }),
+    step({
+      name: 'move-db',
+      title: 'move the old database aside',
+      why: 'the other servers join as new members and copy the data from the first server. With their old data, they would be rejected',
+      where: OTHER_SERVERS,
+      // Snapshots and backups in other subdirectories stay.
+      commands: [command('mv', `${db}/etcd`, beforeRestorePath(`${db}/etcd`, time))],
+    }),
+    ...(splitRoles
+      ? [
+          step({
+            name: 'start-api-servers',
+            title: `start ${platform}, one server at a time`,
+            why: 'servers that run only etcd need an API server to become ready',
+            where: 'each server that runs an API server',
+            commands: [...revive(unit), waitForApiServer(kubectl)],
+            answer: '"ok"',
+            notes: [`in ${config} on each server, \`server:\` must point to the first server, port ${port}`],
+          }),
+        ]
+      : []),
+    step({
+      name: 'start-others',
+      title: `start ${platform}, one server at a time`,
+      why: 'etcd accepts the next new member only after the previous one has copied the data',
+      where: splitRoles ? 'each remaining server' : 'each of the other servers',
+      commands: start(unit),
+      notes: [
+        `in ${config} on each server, \`server:\` must point to the first server, port ${port}: without that setting, a server with no database would create a new cluster`,
+      ],
+    }),
+    restartAgents(restartCaches(revisions, 'servers'), rancher),
+    step({
+      name: 'clean-up',
+      title: 'remove the snapshot file',
+      why: 'the file contains every secret in the cluster',
+      where: FIRST_SERVER,
+      commands: [`rm -r ${STAGING_DIR}`],
+      notes: [
+        `after a few days, if the cluster is healthy, remove ${db}/etcd-old-* on the first server and ${db}/etcd.before-restore-* on the other servers`,
+      ],
+    }),
+  ];
+}
+
+/** The kubelet is part of the agent process. On servers it is part of the server process, which an earlier step restarted. */
+function restartAgents(caches: PlanStep, { name: platform, kubectl }: Rancher): PlanStep {
+  return {
+    ...caches,
+    where: 'every agent, then a server that runs an API server',
+    commands: caches.commands.map((line) =>
+      line.startsWith('systemctl') ? startWithTimeout('restart', `${platform}-agent`) : line.replace(/^kubectl/u, kubectl),
+    ),
+    notes: [
+      ...caches.notes,
+      `if a node that was set up after the backup reports "Node password rejected", run ${kubectl} -n kube-system delete secret NODE.node-password.${platform}, and restart the node's agent`,
+    ],
+  };
+}
+
+/** The host is unknown if the user gave no initial cluster. */
+function firstHost({ cluster }: PlanInput): string {
+  const host = hostOf(cluster.members[0]?.peerUrls[0] ?? 'localhost');
+  return host === 'localhost' ? 'FIRST-SERVER' : host;
+}

@@ -1,0 +1,56 @@
+import { execFileSync } from 'node:child_process';
+import { describe, expect, test } from 'vitest';
+import { quote } from '../../util/quote.ts';
+import { command, hostOf, ssh } from './shell.ts';
+
+const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });
+
+describe('shell quoting', () => {
+  const args = [
+    'plain',
+    'with blank',
+    "it's",
+    '$HOME',
+    '~root',
+    '`id`',
+    'a=b',
+    '=x',
+    '*',
+    '#',
+    '!',
+    '{m}',
+    '-n',
+    '"',
+    '\\',
+    'ü',
+    'line\nbreak',
+  ];
+
+  test('passes any argument to the command unchanged', () => {
+    expect(sh(command('printf', '%s|', ...args))).toBe(args.map((arg) => `${arg}|`).join(''));
+  });
+
+  test('keeps a command on one line, whatever its arguments contain', () => {
+    const text = command('printf', '%s|', 'm3\nrm -r /srv', '\u001b[2J', 'a\\n\tb');
+    expect(text).toMatch(/^[\x20-\x7e]+$/);
+    expect(sh(text)).toBe('m3\nrm -r /srv|\u001b[2J|a\\n\tb|');
+  });
+
+  test('quotes a script for another host for both the local and the remote shell', () => {
+    const fakeSsh = 'ssh() { shift; sh -c "$*"; }; ';
+    expect(sh(fakeSsh + ssh('host', command('printf', '%s|', ...args)))).toBe(args.map((arg) => `${arg}|`).join(''));
+  });
+
+  test('keeps paths, URLs and lists of them readable', () => {
+    expect(quote('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380')).toBe('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380');
+    expect(quote('')).toBe("''");
+  });
+});
+
+test('hostOf returns the host in the form that ssh accepts', () => {
+  expect(['https://10.0.0.1:2380', 'http://[2001:db8::1]:2380', 'https://etcd-1.example:2380'].map(hostOf)).toEqual([
+    '10.0.0.1',
+    '2001:db8::1',
+    'etcd-1.example',
+  ]);
+});

@@ -1,0 +1,17 @@
+/** Builds the commands of a plan, which operators paste into a POSIX shell. */
+import { quote } from '../../util/quote.ts';
+
+export { command } from '../../util/quote.ts';
+
+/** Builds a command that runs a script on another host. The arguments in the script must already be quoted. */
+export function ssh(host: string, script: string): string {
+  return `ssh ${quote(host)} ${quote(script)}`;
+}
+
+/** Returns the host of a URL in the form that ssh accepts, without the brackets around an IPv6 address. */
+export function hostOf(url: string): string {
+  return url
+    .replace(/^[a-z]+:\/\//u, '')
+    .replace(/:\d+$/u, '')
+    .replace(/^\[(.*)\]$/u, '$1');
+}

@@ -1,0 +1,43 @@
+/** Builds the commands that create Jobs. Their YAML can be pasted with any indentation. */
+import { textOf } from '../../../kubernetes/json.ts';
+import type { Job } from '../../../kubernetes/objects.ts';
+import type { JsonObject } from '../../../kubernetes/types.ts';
+import { shortYamlOf } from '../../../kubernetes/yaml.ts';
+import { ORDINAL } from './types.ts';
+
+/** `replace --force` also replaces a failed Job. */
+const CREATE = 'kubectl replace --force -f -';
+
+/**
+ * @param manifests one manifest for each ordinal
+ * @param pattern the same manifest, with {@link ORDINAL} as the ordinal
+ * @returns a single command if the manifests differ only by ordinal, otherwise one command for each
+ */
+export function createCommands(manifests: ReadonlyMap<string, JsonObject>, pattern: JsonObject | undefined): string[] {
+  const texts = new Map([...manifests].map(([ordinal, manifest]) => [ordinal, shortYamlOf(manifest)]));
+  const common = pattern && shortYamlOf(pattern);
+  if (common === undefined || [...texts].some(([ordinal, text]) => text !== common.replaceAll(ORDINAL, ordinal)))
+    return [...texts.values()].map((text) => `printf %s ${quoted(text)} | ${CREATE}`);
+  return [`for n in ${[...texts.keys()].join(' ')}; do printf %s ${quoted(common)} | sed "s/${ORDINAL}/$n/g" | ${CREATE}; done`];
+}
+
+/** Starts on a new line, so that all lines get the same indentation when pasted and the YAML stays valid. */
+function quoted(text: string): string {
+  return `'\n${text.replaceAll("'", `'\\''`)}'`;
+}
+
+/**
+ * Builds a command that shows the Jobs every few seconds until all have finished, for at most an hour, and fails unless
+ * all are complete. It fails immediately if a Job was not created.
+ * @param kubectl builds a kubectl command for the namespace
+ * @param then runs after the polling and before the final check
+ */
+export function waitCommand(names: readonly string[], kubectl: (...args: readonly string[]) => string, then = ''): string {
+  const finishedCount = `${kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}')} | grep -owE 'Complete|Failed' | wc -l`;
+  const loop = `for i in $(seq 720); do ${kubectl('get', ...names)} || break; [ "$(${finishedCount})" -lt ${names.length} ] || break; sleep 5; done`;
+  return `${loop}; ${then}${kubectl('wait', '--for=condition=complete', ...names, '--timeout=5s')}`;
+}
+
+export function nameOfJob(manifest: Job): string {
+  return `job/${textOf(manifest.metadata?.name)}`;
+}

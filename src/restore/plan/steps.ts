@@ -1,0 +1,272 @@
+/** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
+import { dirname } from 'node:path/posix';
+import { PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { WHERE_PHRASES } from '../../step.ts';
+import { STAGING_DIR } from '../build/paths.ts';
+import { restoreArgv } from './commands.ts';
+import { configureSteps, isInContainer } from './configure.ts';
+import { command } from './shell.ts';
+import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import type { MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+
+const API_SERVERS = 'every host with an API server';
+
+export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: PlannedRevisionBump): PlanStep[] {
+  return [
+    ...fetchSteps(input, members),
+    hasApiServers(input) ? forOwnKubernetes(input, stopClients(input)) : stopClients(input),
+    stopMembers(input),
+    ...restoreSteps(input, members),
+    ...configureSteps(input, members),
+    ...startMembers(input, members),
+    check(input, members),
+    hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
+    ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
+    cleanUp(members),
+  ];
+}
+
+function fetchSteps({ source }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  const original = source.stores[0]?.address ?? source.name;
+  return members
+    .filter(({ fetch }) => fetch.length > 0)
+    .map((member) =>
+      step({
+        name: 'fetch',
+        title: 'copy the backup to the hosts that cannot read it',
+        why: `only this host has the backup${source.encrypted ? '; the copies stay encrypted, so the other hosts also need the identity' : ''}`,
+        where: `this host, for ${member.name}`,
+        member: member.name,
+        commands: member.fetch,
+        notes:
+          member.here === undefined
+            ? [`if the member is on this host, skip this step and use ${original} instead of the copy in its restore command`]
+            : [],
+      }),
+    );
+}
+
+/** A backup without Kubernetes keys can still be restored under an API server. */
+function hasApiServers({ platform, source, apiServer }: PlanInput): boolean {
+  return source.kubernetes !== false || (apiServer?.usesThisEtcd ?? platform === 'kubeadm');
+}
+
+/** If this host belongs to a different Kubernetes cluster, the commands would act on that one. */
+function forOwnKubernetes({ apiServer }: PlanInput, planned: PlanStep): PlanStep {
+  if (apiServer?.usesThisEtcd !== false) return planned;
+  const note = `do this only in the Kubernetes cluster that keeps its data in this etcd. The API server on this host uses ${apiServer.uses}: leave it alone, unless that leads to this etcd`;
+  return { ...planned, commands: [], answer: undefined, notes: [note] };
+}
+
+function stopClients(input: PlanInput): PlanStep {
+  const { platform, source } = input;
+  const common = {
+    name: 'stop-clients',
+    why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
+  };
+  if (!hasApiServers(input)) return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
+  const certain = platform === 'kubeadm' || source.kubernetes === true;
+  return step({
+    ...common,
+    title: certain ? 'stop the API servers' : 'stop the clients (for Kubernetes, the API servers)',
+    where: API_SERVERS,
+    commands: stopApiServers(),
+    answer: PODS_GONE,
+    notes:
+      platform === 'kubeadm'
+        ? []
+        : [
+            'these commands are for kubeadm; on other setups, stop kube-apiserver, kube-controller-manager and kube-scheduler as you normally would',
+          ],
+  });
+}
+
+function unitsOf({ unit = 'etcd', units = [] }: PlanInput): readonly string[] {
+  return [...new Set([unit, ...units])];
+}
+
+function stopMembers(input: PlanInput): PlanStep {
+  const stops = unitsOf(input).map(PLATFORM_TABLE[input.platform].stop);
+  return step({
+    name: 'stop-etcd',
+    title: "stop the old cluster's etcd",
+    why: 'stop all members before the first restore: a running member holds its data directory and ports, and serves old data',
+    where: EACH_MEMBER_HOST,
+    ...stops[0]!,
+    commands: stops.flatMap(({ commands }) => commands),
+  });
+}
+
+function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  const why =
+    'the restore builds the new data directory next to the old one and verifies the backup. Only then does it swap in the new directory. The old directory is kept';
+  const common = commonDirectories(members);
+  if (common !== undefined) {
+    const names = members.map(({ name }) => name);
+    const replace = input.targets.some(({ member, occupied }) => names.includes(member) && occupied !== false);
+    return [
+      step({
+        name: 'restore',
+        title: `restore ${names.join(', ')}`,
+        why: `${why}. The backup is read only once`,
+        where: 'this host',
+        commands: [command(...restoreArgv(input, { ...common, members: names, here: true, replace }))],
+        answer: `${readyText(members[0]!)}, and the same for the other members`,
+      }),
+    ];
+  }
+  return members.map((member) =>
+    step({
+      name: 'restore',
+      title: 'restore',
+      why,
+      where: whereOf(member),
+      member: member.name,
+      commands: [member.restore],
+      // If the expected output is the same for all members, it is printed only once.
+      answer: members.length === 1 ? readyText(member) : `"is ready in ${member.dataDir}"`,
+      notes: remoteHostNotes(input, member),
+    }),
+  );
+}
+
+function readyText({ name, dataDir }: MemberPlan): string {
+  return `"${name} is ready in ${dataDir}"`;
+}
+
+function remoteHostNotes({ source, sourceFlags }: PlanInput, { here, fetch }: MemberPlan): string[] {
+  if (here === true) return [];
+  if (fetch.length > 0)
+    return source.encrypted && !sourceFlags.includes('--identity-file')
+      ? ['add --identity-file FILE, because this command does not read a configuration file that could provide the identity']
+      : [];
+  const config = configIn(sourceFlags);
+  return config === undefined ? [] : [`that host also needs ${config}; otherwise specify the store with --from`];
+}
+
+function configIn(flags: readonly string[]): string | undefined {
+  const at = flags.indexOf('--config');
+  return at < 0 ? undefined : flags[at + 1];
+}
+
+/** @returns the directories with a `{member}` placeholder, if one command can restore all members on this host */
+function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir' | 'walDir'> | undefined {
+  const [first] = members;
+  if (first === undefined || members.length < 2 || !members.every(({ here }) => here === true)) return undefined;
+  const pattern = ({ name }: MemberPlan, path: string | undefined): string | undefined => {
+    const at = path?.lastIndexOf(name) ?? -1;
+    return path === undefined ? undefined : at < 0 ? '' : `${path.slice(0, at)}{member}${path.slice(at + name.length)}`;
+  };
+  const dataDir = pattern(first, first.dataDir);
+  const walDir = pattern(first, first.walDir);
+  const same = members.every((each) => pattern(each, each.dataDir) === dataDir && pattern(each, each.walDir) === walDir);
+  return same && dataDir !== undefined && dataDir !== '' && walDir !== '' ? { dataDir, walDir } : undefined;
+}
+
+function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  const { platform } = input;
+  const common = {
+    name: 'start-etcd',
+    title: 'start etcd',
+    why:
+      members.length === 1
+        ? 'a single member serves clients as soon as it has started'
+        : `start all members within a few minutes: no member serves clients until ${Math.floor(members.length / 2) + 1} of ${members.length} are running`,
+  };
+  if (platform !== 'plain')
+    return [step({ ...common, where: EACH_MEMBER_HOST, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
+  if (isInContainer(input)) return [step({ ...common, where: EACH_MEMBER_HOST, notes: ['start its container in your usual way'] })];
+  const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
+  return members.map((member) =>
+    step({
+      ...common,
+      where: whereOf(member),
+      member: member.name,
+      commands: [command('etcd', ...member.flags)],
+      answer: '"ready to serve client requests" in the etcd log',
+      notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`],
+    }),
+  );
+}
+
+function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
+  const byFile = input.configured === true || input.accessFlags.includes('--config');
+  const { certificates } = PLATFORM_TABLE[input.platform];
+  const known = byFile || input.accessFlags.length > 0 ? undefined : certificates;
+  const access = known === undefined ? input.accessFlags : ['--cacert', known.ca, '--cert', known.cert, '--key', known.key];
+  const first = members.find(({ here }) => here === true) ?? members[0];
+  const config = configIn(access);
+  return step({
+    name: 'check',
+    title: 'check the restored cluster',
+    why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
+    where: first === undefined ? EACH_MEMBER_HOST : whereOf(first),
+    commands: [
+      command(
+        'etcd-warden',
+        'restore',
+        '--check',
+        // With --endpoints, a configuration file in the default location is ignored, along with its certificates.
+        // Without --endpoints, that file takes the place of the access flags.
+        ...(byFile ? [] : ['--endpoints']),
+        members.flatMap(({ clientUrls }) => clientUrls).join(','),
+        '--record',
+        `${first?.dataDir ?? ''}.restore.json`,
+        ...access,
+      ),
+    ],
+    answer: `"restored: ${members.length === 1 ? 'the member' : `all ${members.length} members`} of cluster ...", and exit code 0`,
+    notes: [
+      ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
+      ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),
+    ],
+  });
+}
+
+function startClients(input: PlanInput): PlanStep {
+  const common = { name: 'start-clients', why: 'do this only after the check, which cannot distinguish new writes from incorrect data' };
+  if (!hasApiServers(input)) return step({ ...common, title: 'start the clients', where: WHERE_PHRASES.sameClients });
+  return step({ ...common, title: 'start the API servers', where: API_SERVERS, commands: startApiServers(), answer: '"ok"' });
+}
+
+/** @param restarted the processes that an earlier step has already restarted */
+export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, restarted: 'API servers' | 'servers'): PlanStep {
+  return step({
+    name: 'restart-caches',
+    title: 'restart the clients that cache revisions',
+    why:
+      raised === 'yes'
+        ? 'most clients detect that their revisions are compacted, but some caches do not use watches'
+        : 'otherwise they would keep their stale state and miss the restored data',
+    where: 'every node, then any host with kubectl',
+    commands: [
+      'systemctl restart kubelet',
+      'kubectl -n kube-system rollout restart daemonset',
+      'kubectl -n kube-system rollout restart deployment',
+    ],
+    notes: [
+      `kube-controller-manager and kube-scheduler were restarted with the ${restarted}; restart network plugins and operators in other namespaces in the same way`,
+      'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them',
+    ],
+  });
+}
+
+function cleanUp(members: readonly MemberPlan[]): PlanStep {
+  const isStaged = members.some(({ fetch }) => fetch.length > 0);
+  return step({
+    name: 'clean-up',
+    title: 'after a few days, if the cluster is healthy: remove the old data directories',
+    why: 'until then, you need them to roll back. They contain all data of the old cluster',
+    where: EACH_MEMBER_HOST,
+    commands: [
+      ...new Set(
+        members
+          .flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir])
+          .map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*')),
+      ),
+      ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
+    ],
+    notes: ['look into each directory first: after a manual move, it may also contain backups or keys'],
+  });
+}

@@ -1,0 +1,95 @@
+import { describe, expect, test } from 'vitest';
+import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { planRestore } from './plan.ts';
+import type { PlanInput, RestorePlan } from './types.ts';
+import { SAVED_DATA } from '../from-member/survivor.ts';
+import { type PlannedSurvivor, withSurvivor } from './survivor.ts';
+
+const STOPPED: PlannedSurvivor = {
+  name: 'm1',
+  usedBy: undefined,
+  noEtcd: undefined,
+  etcdOrigin: undefined,
+  lostEntries: 0,
+  dataDir: '/var/lib/etcd',
+  walDir: undefined,
+  etcd: undefined,
+  onto: [],
+  backup: 'etcd-warden backup --to /b',
+  accept: 'etcd-warden accept-cluster --from /b',
+};
+const RUNNING: PlannedSurvivor = { ...STOPPED, usedBy: { pid: '71', description: 'etcd holds the database open' } };
+
+function plan(survivor: PlannedSurvivor, changes: Partial<PlanInput> = {}): RestorePlan {
+  const source = plannedSource({ kind: 'file', name: SAVED_DATA, time: undefined, cluster: undefined, stores: [] });
+  return withSurvivor(planRestore(plannedInput({ source, sourceFlags: [], ...changes })), survivor);
+}
+
+function names({ steps }: RestorePlan): string[] {
+  return [...new Set(steps.map(({ name }) => name))];
+}
+
+function commandsOf({ steps }: RestorePlan, name: string): string {
+  return steps
+    .filter((step) => step.name === name)
+    .flatMap(({ commands }) => commands)
+    .join('\n');
+}
+
+describe("the plan to restore from a member's data directory", () => {
+  test('writes the file after every etcd has stopped, and only then copies it to the other hosts', () => {
+    const steps = names(plan(STOPPED));
+    expect(steps.slice(0, 5)).toEqual(['stop-clients', 'stop-others', 'save', 'fetch', 'restore']);
+    expect(steps.slice(-2)).toEqual(['accept', 'clean-up']);
+    expect(commandsOf(plan(STOPPED), 'save')).toContain(`etcd-warden export /var/lib/etcd ${SAVED_DATA} --force`);
+    expect(commandsOf(plan(STOPPED), 'fetch')).toContain(SAVED_DATA);
+  });
+
+  test('first backs up a running member, and stops it after all other members', () => {
+    expect(names(plan(RUNNING)).slice(0, 5)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
+    expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
+  });
+
+  const NO_ETCD = { reason: 'there is no etcd on the PATH', directory: '/opt/x', running: '/proc/71/exe', release: '3.6' };
+
+  test('copies the binary of an etcd that runs in a container, and tests the copy before anything is stopped', () => {
+    const found = plan({ ...RUNNING, noEtcd: NO_ETCD }, { platform: 'kubeadm' });
+    expect(names(found).slice(0, 3)).toEqual(['safety-copy', 'keep-program', 'stop-clients']);
+    expect(commandsOf(found, 'keep-program')).toMatch(/cp \/proc\/71\/exe \/opt\/x\/etcd .* \/opt\/x\/etcd --version/u);
+    expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
+    expect(commandsOf(found, 'clean-up')).toContain('rm -r /opt/x');
+  });
+
+  test.each([RUNNING, STOPPED])('asks for a binary if there is none to copy, and requires it for the export', (survivor) => {
+    const found = plan({ ...survivor, noEtcd: { ...NO_ETCD, running: undefined } }, { platform: 'k3s' });
+    expect(found.steps.find(({ name }) => name === 'keep-program')).toMatchObject({ title: 'get an etcd 3.6 binary', decision: true });
+    expect(commandsOf(found, 'keep-program')).not.toContain('/proc');
+    expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
+  });
+
+  test('needs no step for a binary in an image, but fails if that is gone by the time of the export', () => {
+    const found = plan({ ...STOPPED, etcdOrigin: 'example.org/etcd:3.6.4-0' }, { platform: 'kubeadm' });
+    expect(names(found)).not.toContain('keep-program');
+    expect(commandsOf(found, 'save')).toContain('--etcd auto');
+  });
+
+  test('says how many entries are lost without a binary', () => {
+    const { steps } = plan({ ...STOPPED, noEtcd: NO_ETCD, lostEntries: 17 });
+    expect(steps.find(({ name }) => name === 'save')?.notes.join()).toContain('currently 17 raft log entries');
+  });
+
+  test('with Rancher, saves the data before any node is deleted', () => {
+    const steps = names(plan(RUNNING, { platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }));
+    expect(steps.slice(0, 5)).toEqual(['safety-copy', 'stop-etcd', 'save', 'export', 'replace-nodes']);
+  });
+
+  test('passes the WAL directory, and the backup that replaces a damaged database', () => {
+    const save = commandsOf(plan({ ...STOPPED, walDir: '/fast/wal', onto: ['--onto', 'B', '--from', '/b'] }), 'save');
+    expect(save).toContain('--from-wal-dir /fast/wal --onto B --from /b');
+  });
+
+  test('on RKE2, saves the data before exporting it for the cluster reset', () => {
+    const steps = names(plan(STOPPED, { platform: 'rke2' }));
+    expect(steps.slice(0, 4)).toEqual(['stop-clients', 'save', 'export', 'reset']);
+  });
+});

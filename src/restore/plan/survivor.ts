@@ -1,0 +1,176 @@
+/**
+ * Adapts the restore plan for a snapshot file to a member's data directory. The file does not exist yet: it is written
+ * after the member has been stopped, and only then copied to the other hosts. This module is pure.
+ */
+import { ANY_ETCD, type BinarySupply, SAVED_DATA, type Survivor } from '../from-member/survivor.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { STAGING_DIR } from '../build/paths.ts';
+import { MAKE_STAGING_DIR } from './commands.ts';
+import { command } from './shell.ts';
+import type { PlanStep, RestorePlan } from './types.ts';
+
+export interface PlannedSurvivor extends Survivor {
+  readonly dataDir: string;
+  readonly walDir: string | undefined;
+  /** The etcd binary that applies the log, if the user specified one. */
+  readonly etcd: string | undefined;
+  /** `--onto` or `--salvage`, and the flags that they need. Empty unless the database is damaged. */
+  readonly onto: readonly string[];
+  /** The `etcd-warden backup` command with all the flags that it needs. */
+  readonly backup: string;
+  /** The `accept-cluster` command with its flags. Undefined if there is no store. */
+  readonly accept: string | undefined;
+}
+
+function step(fields: Omit<PlanStep, 'member' | 'answer' | 'notes'> & Partial<Pick<PlanStep, 'answer' | 'notes'>>): PlanStep {
+  return { member: undefined, answer: undefined, notes: [], ...fields };
+}
+
+/** Steps that write or copy the file. */
+const NEEDS_FILE: ReadonlySet<string> = new Set(['fetch', 'export']);
+
+export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): RestorePlan {
+  const { steps } = plan;
+  const moved = steps.filter(({ name }) => NEEDS_FILE.has(name));
+  const others = steps.filter(({ name }) => !NEEDS_FILE.has(name));
+  const stopAt = others.findLastIndex(({ name }) => name === 'stop-etcd' || name === 'stop-clients');
+  const stop = others[stopAt];
+  return {
+    ...plan,
+    steps: [
+      ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor)]),
+      ...binarySteps(survivor),
+      ...(stop === undefined ? stopSurvivor(plan, survivor) : [...others.slice(0, stopAt), ...stopSteps(stop, survivor)]),
+      save(survivor),
+      ...moved,
+      ...others.slice(stopAt + 1).flatMap((each) => (each.name === 'clean-up' ? [...accept(survivor), cleanUp(each, survivor)] : [each])),
+    ],
+  };
+}
+
+function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
+  return step({
+    name: 'safety-copy',
+    title: `back up ${name} while it is still running`,
+    why: 'the backup holds nearly all of the data, and preserves it if a later step fails',
+    where: 'this host',
+    commands: [backup],
+    notes: [
+      'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
+    ],
+  });
+}
+
+/** The step tests the binary before anything is stopped. */
+function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
+  if (noEtcd === undefined) return [];
+  const { reason, directory, running, release } = noEtcd;
+  const binary = binaryIn(noEtcd);
+  return [
+    step({
+      name: 'keep-program',
+      title: running === undefined ? `get an etcd ${release} binary` : 'copy the running etcd binary',
+      why: `a later step needs the binary to apply the raft log, and ${reason}`,
+      where: 'this host',
+      commands: [
+        `(umask 077 && mkdir -p ${directory} && cp ${running ?? './etcd'} ${binary} && chmod 0700 ${binary} && ${binary} --version)`,
+      ],
+      answer: '"etcd Version: ..."; do not continue without it',
+      ...(running === undefined
+        ? {
+            decision: true,
+            notes: [
+              `first put the binary into the current directory. It is in the archives at https://github.com/etcd-io/etcd/releases, and at /usr/local/bin/etcd in the etcd container image`,
+            ],
+          }
+        : {}),
+    }),
+  ];
+}
+
+function binaryIn({ directory }: BinarySupply): string {
+  return `${directory}/etcd`;
+}
+
+const STOP_REASON = 'the data directory can be used only when etcd is no longer writing to it';
+
+/** For a plan that stops nothing itself, because Rancher does the restore. */
+function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurvivor): PlanStep[] {
+  if (usedBy === undefined) return [];
+  const { commands } = PLATFORM_TABLE[platform.name].stop('etcd');
+  return [step({ name: 'stop-etcd', title: `stop ${name}`, why: STOP_REASON, where: 'this host', commands })];
+}
+
+/** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
+function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[] {
+  const others = {
+    ...stop,
+    name: 'stop-others',
+    title: 'stop the rest of the old cluster and keep it stopped',
+    why: 'old members that restart can form a second cluster next to the new one, and clients would write to it',
+    where: 'the host of each other member',
+    notes: [
+      ...stop.notes,
+      'if a host is unreachable, keep it powered off or disconnected from the network until its data directory has been moved away',
+    ],
+  };
+  if (stop.name !== 'stop-etcd') return [stop];
+  return usedBy !== undefined
+    ? [
+        others,
+        {
+          ...stop,
+          title: `stop ${name}`,
+          why: STOP_REASON,
+          where: 'this host',
+        },
+      ]
+    : [others];
+}
+
+function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, etcd: named }: PlannedSurvivor): PlanStep {
+  // With --etcd, the export fails instead of omitting the end of the log.
+  const etcd = noEtcd !== undefined ? binaryIn(noEtcd) : etcdOrigin === undefined ? named : ANY_ETCD;
+  const lost = lostEntries === 0 ? '' : `: currently ${lostEntries === 1 ? '1 raft log entry' : `${lostEntries} raft log entries`}`;
+  const args = [
+    'etcd-warden',
+    'export',
+    dataDir,
+    SAVED_DATA,
+    '--force',
+    ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]),
+    ...onto,
+    ...(etcd === undefined ? [] : ['--etcd', etcd]),
+  ];
+  return step({
+    name: 'save',
+    title: `save all data from ${name} to a file`,
+    why: "the member's raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
+    where: 'this host',
+    commands: [`(${MAKE_STAGING_DIR} && ${command(...args)})`],
+    answer: `"saved ${dataDir} ..."`,
+    notes: [
+      'the file is not encrypted and contains every secret in the cluster',
+      ...(noEtcd === undefined ? [] : [`if you cannot get an etcd binary, omit --etcd. The latest writes may then be lost${lost}`]),
+      ...(etcdOrigin === undefined ? [] : [`the etcd binary is taken from ${etcdOrigin}`]),
+    ],
+  });
+}
+
+function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
+  if (line === undefined) return [];
+  return [
+    step({
+      name: 'accept',
+      title: 'accept the new cluster',
+      why: 'the stores have no record that the new cluster replaces the old one. Without this step, old backups are never pruned',
+      where: 'this host',
+      commands: [line],
+    }),
+  ];
+}
+
+function cleanUp(last: PlanStep, { noEtcd }: PlannedSurvivor): PlanStep {
+  const removals = [STAGING_DIR, noEtcd?.directory ?? STAGING_DIR].map((directory) => `rm -r ${directory}`);
+  return { ...last, commands: [...new Set([...last.commands, ...removals])] };
+}

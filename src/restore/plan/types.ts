@@ -1,0 +1,193 @@
+/** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
+import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
+import type { LocalApiServer } from '../../platform/instances/api-server.ts';
+import type { Directories } from '../../platform/instances/types.ts';
+import type { Setting } from '../../platform/settings.ts';
+import type { Platform } from '../../platform/platform-table.ts';
+import type { RancherNode } from '../../platform/rancher-node.ts';
+import type { Step } from '../../step.ts';
+import type { BuilderChoice, BuildRequest, BuildTarget, EtcdMinor } from '../build/types.ts';
+import type { PlannedJob } from './statefulset/types.ts';
+
+export interface PlanStore {
+  readonly name: string;
+  readonly address: string;
+  /** Whether the store is a directory on this host, which other hosts cannot read. */
+  readonly local: boolean;
+  /** The names of the backup's data object and manifest, relative to the address. */
+  readonly objects: readonly string[];
+}
+
+/** The revisions that the change log has beyond the restored backup. Both ends are inclusive. */
+export interface LeftOut {
+  readonly from: string;
+  readonly to: string;
+  /** The arguments that restore them too, in place of `--latest`. */
+  readonly args: readonly string[];
+}
+
+/** Undefined fields are unknown until the snapshot is read. */
+export interface PlanSource {
+  readonly kind: 'backup' | 'file';
+  /** The backup ID, or the absolute path of the file. */
+  readonly name: string;
+  readonly time: string | undefined;
+  readonly askedTime: string | undefined;
+  readonly cluster: string | undefined;
+  readonly revision: string | undefined;
+  readonly compactRevision: string | undefined;
+  readonly databaseBytes: number;
+  readonly storedBytes: number | undefined;
+  readonly etcdVersion: string | undefined;
+  readonly kubernetes: boolean | undefined;
+  readonly auth: boolean | undefined;
+  /** The reason why the backup is not trusted. */
+  readonly suspect: string | undefined;
+  readonly alarms: readonly string[];
+  readonly encrypted: boolean;
+  /** The host files that were stored with the backup. */
+  readonly files?: StoredFiles | undefined;
+  /** What the API server needs to read the data. */
+  readonly apiServer?: KubernetesNeeds | undefined;
+  readonly leftOut?: LeftOut | undefined;
+  readonly stores: readonly PlanStore[];
+}
+
+export interface PlanTarget extends BuildTarget {
+  /** Whether the member is on this host. Undefined if unknown. */
+  readonly here: boolean | undefined;
+  /** Whether the data directory contains files. Undefined if unknown. */
+  readonly occupied: boolean | undefined;
+  /** If undefined, the client URLs come from the configured endpoints, or else are guessed from the peer port. */
+  readonly clientUrls: readonly string[] | undefined;
+  /** Set if the unit on this host shows them. Otherwise they follow from the client URLs. */
+  readonly listenClientUrls?: readonly string[];
+  /** The directories as etcd sees them in its container. */
+  readonly inside?: Directories;
+}
+
+export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'cluster' | 'content' | 'minor'> {
+  /** The timestamp in the names of the directories that are moved aside. */
+  readonly time: string;
+  readonly source: PlanSource;
+  /** False if the data is known to have no lease of another client. */
+  readonly mayHaveLeases?: boolean;
+  readonly tokenGiven: boolean;
+  readonly minorReason: string;
+  /** The builder for this host. Other hosts may use a different builder, with the same result. */
+  readonly builder: BuilderChoice;
+  readonly requestedBuilder: BuildRequest['builder'];
+  readonly platform: Platform;
+  readonly platformReason: string;
+  /** Set on RKE2 and k3s. */
+  readonly rancherNode?: RancherNode | undefined;
+  /** On systemd, the file other than the unit that holds the etcd settings. */
+  readonly settings?: string | undefined;
+  /** The form in which this host sets the etcd settings. Defaults to flags. */
+  readonly form?: Setting['source'] | undefined;
+  /** The systemd unit without `.service`. Defaults to `etcd`. */
+  readonly unit: string | undefined;
+  /** The units, static pods or containers of all members on this host. */
+  readonly units?: readonly string[] | undefined;
+  /** Undefined if this host shows no Kubernetes API server. */
+  readonly apiServer?: LocalApiServer | undefined;
+  readonly targets: readonly PlanTarget[];
+  /** The configured client URLs of the old cluster. The new members often use the same URLs. */
+  readonly endpoints?: readonly string[];
+  readonly owner: string | undefined;
+  readonly skipHashCheck?: boolean;
+  /** The user's flags for configuration, cluster, store and identity, which every command repeats. */
+  readonly sourceFlags: readonly string[];
+  /** The user's flags for access to etcd, such as `--cacert`. */
+  readonly accessFlags: readonly string[];
+  /** Whether a configuration file defines how to reach etcd. A file in the default location needs no flag. */
+  readonly configured?: boolean;
+  /** Set if the plan is printed in a pod, whose configuration and files the hosts do not have. */
+  readonly fromPod?: HostNeeds | undefined;
+  /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
+  readonly planPods?: ((input: PlanInput, revisions: PlannedRevisionBump) => PlanParts) | undefined;
+}
+
+/** What a host needs in place of a pod's files. */
+export interface HostNeeds {
+  /** The names of the files in the directory for keys. */
+  readonly keys: readonly string[];
+  /** The paths of the stores that are volumes of the pod. */
+  readonly volumes: readonly string[];
+  /** The certificates that the host has of its own. */
+  readonly certificates: readonly string[];
+}
+
+export interface PlanStep extends Step {
+  /** The stable step name: `prepare-hosts`, `stop-clients`, `stop-etcd`, `fetch`, `restore`, `configure`, `start-etcd`, `check`, `start-clients`, `restart-caches`, `export`, `reset`, `start-first`, `move-db`, `start-api-servers`, `start-others`, `clean-up`; with Rancher also `choose`, `replace-nodes`, `place-snapshot`, `rancher-restore`, `add-nodes`; in a StatefulSet also `backup`, `pause-gitops`, `keep-claims`, `create-secret`, `read-backup`, `resume-gitops`. */
+  readonly name: string;
+  readonly why: string;
+  /** For example, `every host with an API server` or `m2 (10.0.0.2)`. */
+  readonly where: string;
+  /** Undefined if the step is not specific to one member. */
+  readonly member: string | undefined;
+  /** The expected output. `answer` is its name in JSON. */
+  readonly answer: string | undefined;
+  readonly notes: readonly string[];
+}
+
+export type EtcdutlProcedure =
+  | { readonly possible: true; readonly commands: readonly string[]; readonly notes: readonly string[] }
+  | { readonly possible: false; readonly reason: string };
+
+export interface MemberPlan {
+  readonly name: string;
+  /** The member ID in hexadecimal. */
+  readonly id: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  /** The host of the first peer URL, used for ssh. */
+  readonly host: string;
+  readonly here: boolean | undefined;
+  readonly dataDir: string;
+  readonly walDir: string | undefined;
+  /** The commands that copy the backup to the member's host. Empty if that host can read a store. */
+  readonly fetch: readonly string[];
+  readonly restore: string;
+  readonly etcdutl: EtcdutlProcedure;
+  readonly flags: readonly string[];
+  /** The same settings as `flags`, as environment variables. etcd rejects a setting that is given in both forms. */
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+export interface RestorePlan {
+  readonly source: Omit<PlanSource, 'stores'> & {
+    readonly gapMs: number | undefined;
+    readonly stores: readonly Omit<PlanStore, 'objects'>[];
+  };
+  readonly attempt: number;
+  readonly token: string;
+  readonly tokenFrom: 'derived' | 'given';
+  /** The plan chose the token that its commands give. */
+  readonly tokenGenerated?: true;
+  /** The cluster ID in hexadecimal. */
+  readonly clusterId: string;
+  readonly initialCluster: string;
+  readonly etcd: { readonly minor: EtcdMinor; readonly reason: string };
+  readonly builder: BuilderChoice;
+  readonly platform: { readonly name: Platform; readonly reason: string };
+  readonly revisions: PlannedRevisionBump;
+  readonly warnings: readonly string[];
+  /** Empty on RKE2 and k3s. */
+  readonly members: readonly MemberPlan[];
+  readonly steps: readonly PlanStep[];
+  /** Set only for a StatefulSet. The commands in the steps create these Jobs. */
+  readonly jobs?: readonly PlannedJob[];
+  readonly notInSnapshot: readonly { readonly what: string; readonly where: string }[];
+}
+
+/** The parts of a plan that differ between hosts, Rancher and pods. */
+export type PlanParts = Pick<RestorePlan, 'members' | 'steps' | 'jobs'>;
+
+export interface PlannedRevisionBump {
+  readonly raised: 'yes' | 'no' | 'if-kubernetes';
+  readonly by?: string;
+  readonly from?: string;
+  readonly to?: string;
+  readonly why: string;
+}

@@ -1,0 +1,86 @@
+/** Decides everything about a restore before anything is written: the backup, the new cluster, and all reasons to refuse. */
+import type { JobContext } from '../../context.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
+import { requireKnownSchema } from '../../mvcc/schema.ts';
+import { parseOwner } from '../build/directory/owner.ts';
+import { refuseControlCharacters } from '../build/control-characters.ts';
+import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
+import { membersFromBackup, requireLocalMember, requireNamedMembers, resolveMembers } from '../build/targets.ts';
+import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
+import { checkDraft } from './checks.ts';
+import { type ChosenMembers, draftRestore } from './draft.ts';
+import { mayHaveLeases } from './leases.ts';
+import { type OpenedSource, openSource } from './open-source.ts';
+import { isPlan } from './purpose.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
+
+export type { PreparedRestore, RestoreInputs, RestoreOptions };
+
+/**
+ * Returns the refusals of the checks instead of throwing them, so that a plan can show them all. The caller must close the result.
+ * @throws WardenError for invalid options, or if there is no such backup
+ */
+export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
+  validateOptions(options);
+  // Start `etcd --version` now, because it takes a moment. It is awaited below, unless another error comes first.
+  const installedVersion = readInstalledEtcdVersion(context.signal);
+  installedVersion.catch(() => undefined);
+  const owner = options.owner === undefined ? undefined : await parseOwner(options.owner, context.signal);
+
+  const opened = await openSource(options, inputs, context);
+  try {
+    const members = chooseMembers(options, opened.summary?.members ?? []);
+    const minor = await chooseEtcdRelease(options, opened, installedVersion);
+    const draft = await draftRestore({ options, opened, members, minor, owner }, inputs, context);
+    const checked = await checkDraft(draft, inputs, context);
+    return {
+      ...checked,
+      request: draft.request,
+      platform: draft.locations.platform,
+      clusterIds: draft.clusterIds,
+      minor,
+      chosen: opened.chosen,
+      survivor: opened.survivor,
+      summary: opened.summary,
+      mayHaveLeases: mayHaveLeases(opened, context.config),
+      close: () => opened.source.close(),
+    };
+  } catch (error) {
+    await opened.source.close();
+    throw error;
+  }
+}
+
+/** Reports invalid options before anything is opened. */
+function validateOptions({ purpose, members, source, dataDir, walDir }: RestoreOptions): void {
+  const resolved = resolveMembers(members);
+  if (!isPlan(purpose)) requireLocalMember(resolved);
+
+  const file = 'file' in source ? source.file : undefined;
+  for (const path of [file, dataDir, walDir]) {
+    if (path !== undefined) refuseControlCharacters(path, 'the path');
+  }
+}
+
+/** Only a plan defaults to the members of the backup. */
+function chooseMembers({ purpose, members }: RestoreOptions, oldMembers: readonly StoredMember[]): ChosenMembers {
+  if (isPlan(purpose)) {
+    const fromBackup = membersFromBackup(members, oldMembers);
+    if (fromBackup !== undefined) return { ...resolveMembers(fromBackup), origin: 'backup' };
+  } else {
+    requireNamedMembers(members, oldMembers);
+  }
+  return { ...resolveMembers(members), origin: 'options' };
+}
+
+/** Chooses the etcd release for which the data directories are written. */
+async function chooseEtcdRelease(
+  options: RestoreOptions,
+  { source, summary }: OpenedSource,
+  installedVersion: ReturnType<typeof readInstalledEtcdVersion>,
+): Promise<ChosenMinor> {
+  const manifest = source.backup?.manifest;
+  requireKnownSchema(summary?.head ?? manifest ?? {}, 'a data directory');
+  const installed = await installedVersion;
+  return chooseMinor({ requested: options.etcdVersion, backup: manifest?.etcdVersion, head: summary?.head, installed });
+}
