@@ -8,7 +8,7 @@ import { withImportTimes } from './history/import-times.ts';
 import { withLaggingMarked } from './history/lagging.ts';
 import { evaluateDifference, namedMembers } from './majority.ts';
 import { sortByDataAge } from './history/order.ts';
-import { sameLineages, seamsOf } from './history/seams.ts';
+import { sameLineages, discontinuitiesOf } from './history/discontinuities.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 import { FACT_SCHEMA } from '../format/facts.ts';
@@ -45,7 +45,7 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
   return {
     cluster,
     ...combineBackups(found, acceptances),
-    oddities: anomalies,
+    anomalies,
     leftovers: scans.flatMap(leftoversOf),
     unreachable,
     ...archivedIn(scans),
@@ -64,7 +64,7 @@ function archivedIn(scans: readonly StoreScan[]): Pick<Catalog, 'archived'> {
 function combineBackups(
   found: readonly Omit<Backup, 'asOfMs'>[],
   acceptances: readonly Acceptance[],
-): Pick<Catalog, 'backups' | 'generations' | 'seams' | 'acceptances'> {
+): Pick<Catalog, 'backups' | 'generations' | 'discontinuities' | 'acceptances'> {
   const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
   const records = successionsOf({ acceptances: sorted });
   const clones = new Set([...cloneLineagesOf(found, sorted), ...cloneFactsOf(sorted).map(({ lineage }) => lineage)]);
@@ -78,7 +78,7 @@ function combineBackups(
   );
   const backups = withEmptiedMarked(withLaggingMarked(withSuperseders), confirmedLineages(dated, sorted));
   const generations = generationsOf(backups, sorted);
-  return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
+  return { backups, generations, discontinuities: discontinuitiesOf(backups, generations, sorted), acceptances: sorted };
 }
 
 /**

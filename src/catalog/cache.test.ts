@@ -269,8 +269,8 @@ describe('a command', () => {
     for (const key of keys) store.objects.get(key)!.body.fill(0, 0, 1);
     store.calls.length = 0;
     for (const except of [[manifests[5]!.id], []]) {
-      const { oddities } = await loadCatalog([store], 'prod', contextIn(stateDir), { except });
-      expect(oddities).toMatchObject(keys.map((key) => ({ key, kind: 'unreadable-manifest' })));
+      const { anomalies } = await loadCatalog([store], 'prod', contextIn(stateDir), { except });
+      expect(anomalies).toMatchObject(keys.map((key) => ({ key, kind: 'unreadable-manifest' })));
     }
     expect(gets(store.calls)).toBe(4);
   });

@@ -176,7 +176,7 @@ describe('the catalog', () => {
     };
     const catalog = await read(store);
     expect(catalog.backups).toEqual([]);
-    expect(catalog.oddities.map(({ kind }) => kind)).toEqual(['data-without-manifest']);
+    expect(catalog.anomalies.map(({ kind }) => kind)).toEqual(['data-without-manifest']);
   });
 });
 
@@ -243,7 +243,7 @@ describe('checks', () => {
       const key = seedCheck([store], { id, kind });
       setBody(store, key, '{"schema":');
       const catalog = await read(store);
-      expect(catalog.oddities).toMatchObject([{ key, kind: 'unreadable-check' }]);
+      expect(catalog.anomalies).toMatchObject([{ key, kind: 'unreadable-check' }]);
       const backup = catalog.backups[0]!;
       if (kind === 'hold') expect(backup.held).toBe(`${key} cannot be read`);
       if (kind === 'verify') expect(backup).toMatchObject({ state: 'damaged', copies: [{ verified: false, check: undefined }] });
@@ -276,7 +276,7 @@ describe('unexpected objects', () => {
         { store: 'c', manifest: 'missing', data: 'present', verified: false },
       ],
     });
-    expect(catalog.oddities).toMatchObject([{ store: 'c', key: keyOfData(manifest), kind: 'data-without-manifest' }]);
+    expect(catalog.anomalies).toMatchObject([{ store: 'c', key: keyOfData(manifest), kind: 'data-without-manifest' }]);
   });
 
   test('a manifest that was copied from a different cluster is ignored', async () => {
@@ -284,7 +284,7 @@ describe('unexpected objects', () => {
     const manifest = sampleManifest({ cluster: 'other' });
     const key = keyOfManifest({ ...manifest, cluster: 'prod' });
     setBody(store, key, encodeManifest(manifest));
-    expect(await read(store)).toMatchObject({ backups: [], oddities: [{ key, kind: 'manifest-of-another-cluster' }] });
+    expect(await read(store)).toMatchObject({ backups: [], anomalies: [{ key, kind: 'manifest-of-another-cluster' }] });
   });
 
   test('a manifest under the object key of a different backup is ignored', async () => {
@@ -294,7 +294,7 @@ describe('unexpected objects', () => {
     setBody(store, keyOfManifest(newer), encodeManifest(older));
     const catalog = await read(store);
     expect(catalog.backups.map(({ id }) => id)).toEqual([older.id]);
-    expect(catalog.oddities).toMatchObject([{ key: keyOfManifest(newer), kind: 'unreadable-manifest' }]);
+    expect(catalog.anomalies).toMatchObject([{ key: keyOfManifest(newer), kind: 'unreadable-manifest' }]);
   });
 
   test('a damaged or newer manifest is reported, and its data does not count as orphaned', async () => {
@@ -303,11 +303,11 @@ describe('unexpected objects', () => {
     const body = encodeManifest(manifest);
     body[0]! ^= 1;
     setBody(store, keyOfManifest(manifest), body);
-    expect(await read(store)).toMatchObject({ backups: [], oddities: [{ kind: 'unreadable-manifest' }] });
+    expect(await read(store)).toMatchObject({ backups: [], anomalies: [{ kind: 'unreadable-manifest' }] });
     setBody(store, keyOfManifest(manifest), '{"schema":2}');
-    expect(await read(store)).toMatchObject({ backups: [], oddities: [{ kind: 'newer-schema' }] });
+    expect(await read(store)).toMatchObject({ backups: [], anomalies: [{ kind: 'newer-schema' }] });
     setBody(store, keyOfManifest(manifest), Buffer.alloc(70_000, 0x20));
-    expect(await read(store)).toMatchObject({ backups: [], oddities: [{ kind: 'unreadable-manifest' }] });
+    expect(await read(store)).toMatchObject({ backups: [], anomalies: [{ kind: 'unreadable-manifest' }] });
   });
 
   test('a manifest from another store substitutes for an unreadable one', async () => {
@@ -345,7 +345,7 @@ describe('unexpected objects', () => {
     setBody(local, keyOfManifest(manifest), encodeManifest({ ...manifest, files: undefined } as unknown as Manifest));
     const catalog = await read(local, s3);
     expect(catalog.backups[0]).toMatchObject({ manifest, state: 'complete', copies: [{ verified: true }, { verified: true }] });
-    expect(catalog.oddities).toEqual([]);
+    expect(catalog.anomalies).toEqual([]);
   });
 
   test('manifests do not differ just because an older release dropped `follows` or `undated` from a copy', async () => {
@@ -355,7 +355,7 @@ describe('unexpected objects', () => {
     setBody(local, keyOfManifest(manifest), encodeManifest({ ...manifest, follows: undefined, imported } as unknown as Manifest));
     const catalog = await read(local, s3);
     expect(catalog.backups[0]).toMatchObject({ manifest, state: 'complete' });
-    expect(catalog.oddities).toEqual([]);
+    expect(catalog.anomalies).toEqual([]);
   });
 
   test('no copy is verified when two stores have different manifests', async () => {
@@ -364,7 +364,7 @@ describe('unexpected objects', () => {
     setBody(s3, keyOfManifest(manifest), encodeManifest({ ...manifest, compactRevision: '13' }));
     const catalog = await read(local, s3);
     expect(catalog.backups[0]).toMatchObject({ manifest, state: 'partial', copies: [{ verified: false }, { verified: false }] });
-    expect(catalog.oddities).toMatchObject([{ store: 's3', kind: 'manifests-differ' }]);
+    expect(catalog.anomalies).toMatchObject([{ store: 's3', kind: 'manifests-differ' }]);
   });
 
   test('two manifests for one backup on the same store make it unreadable there', async () => {
@@ -374,21 +374,21 @@ describe('unexpected objects', () => {
     setBody(local, keyOfManifest(forged), encodeManifest(forged));
     const catalog = await read(local, s3);
     expect(catalog.backups[0]!.copies[0]).toMatchObject({ manifest: 'unreadable', verified: false });
-    expect(catalog.oddities).toMatchObject([{ kind: 'unreadable-manifest' }]);
+    expect(catalog.anomalies).toMatchObject([{ kind: 'unreadable-manifest' }]);
   });
 
   test('a read error makes a manifest unreadable', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     store.fail('get', new Error('EIO: i/o error'), keyOfManifest(manifest));
-    expect((await read(store)).oddities).toMatchObject([{ kind: 'unreadable-manifest', detail: 'EIO: i/o error' }]);
+    expect((await read(store)).anomalies).toMatchObject([{ kind: 'unreadable-manifest', detail: 'EIO: i/o error' }]);
   });
 
   test('foreign objects are reported, but not read', async () => {
     const store = memoryStore('local');
     setBody(store, 'prod/notes.txt', 'mine');
     setBody(store, 'prod/changes/00000001.zst', 'of a later version');
-    expect(await read(store)).toMatchObject({ backups: [], oddities: [{ key: 'prod/notes.txt', kind: 'foreign' }] });
+    expect(await read(store)).toMatchObject({ backups: [], anomalies: [{ key: 'prod/notes.txt', kind: 'foreign' }] });
     expect(store.calls).toEqual(['list prod/']);
   });
 
@@ -444,7 +444,7 @@ describe('unexpected objects', () => {
     setBody(store, key, 'x');
     const catalog = await read(store);
     expect(catalog.generations.map(({ accepted }) => accepted)).toEqual([true, false]);
-    expect(catalog.oddities).toMatchObject([{ key, kind: 'unreadable-check' }]);
+    expect(catalog.anomalies).toMatchObject([{ key, kind: 'unreadable-check' }]);
   });
 
   test('the same acceptance on several stores counts once', async () => {

@@ -14,12 +14,14 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
     return copy?.manifest === 'present' ? [retentionBackup(backup, copy.verified)] : [];
   });
   const held = catalog.backups.flatMap((backup) => (backup.held === undefined ? [] : [{ id: backup.id, reason: `held: ${backup.held}` }]));
-  const seams = catalog.seams.filter(({ accepted }) => !accepted).map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
+  const discontinuities = catalog.discontinuities
+    .filter(({ accepted }) => !accepted)
+    .map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
   return {
     backups,
     pins: [...held, ...needed, ...recoveryPins(catalog, store), ...laggingPins(catalog, store), ...divergencePins(catalog)],
     generations: catalog.generations,
-    seams,
+    discontinuities,
   };
 }
 

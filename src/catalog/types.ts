@@ -40,7 +40,7 @@ export interface Backup {
   readonly asOfMs: number;
   /** The uncertainty of a timestamp that contradicts the content of other backups. The name `doubt` is part of the JSON output. */
   readonly doubt?: TimeUncertainty | undefined;
-  /** The manifest from the first store that has a readable one. src/catalog/history/seams.ts may correct the lineage. */
+  /** The manifest from the first store that has a readable one. src/catalog/history/discontinuities.ts may correct the lineage. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
   /** `complete`: the backup is on all intended stores that were queried, except `pruned`. `damaged`: no store has an intact copy. */
@@ -118,8 +118,8 @@ export interface Generation {
   readonly clone?: true;
 }
 
-/** See src/catalog/history/seams.ts. */
-export interface Seam {
+/** See src/catalog/history/discontinuities.ts. */
+export interface Discontinuity {
   readonly id: string;
   readonly lineage: string;
   readonly asOfMs: number;
@@ -162,10 +162,9 @@ export interface Catalog {
   readonly generations: readonly Generation[];
   /** The lineage of the cluster that this process works for; undefined if it has none. Absent if the current one is assumed. */
   readonly running?: { readonly lineage: string | undefined };
-  readonly seams: readonly Seam[];
+  readonly discontinuities: readonly Discontinuity[];
   readonly acceptances: readonly Acceptance[];
-  /** The anomalies. The name `oddities` is part of the JSON output. */
-  readonly oddities: readonly Anomaly[];
+  readonly anomalies: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];
   /** Do not prune while any store is unreachable, because it may have holds and acceptances. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];

@@ -172,9 +172,9 @@ function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepM
 }
 
 /** Whether no backup of this history is left, or an operator has released it. */
-function isAbandoned({ generations, oddities }: Catalog, lineage: string): boolean {
+function isAbandoned({ generations, anomalies }: Catalog, lineage: string): boolean {
   const generation = generations.find((each) => each.lineage === lineage);
   // Its backups may exist, but be written by a newer version or not be signed yet.
-  const isUncertain = oddities.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
+  const isUncertain = anomalies.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
   return generation === undefined ? !isUncertain : generation.released;
 }

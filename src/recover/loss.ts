@@ -97,7 +97,7 @@ function whereItIsNow({ rebuild, member, oldData }: RebuildScope): KeptSource {
 /** A member that runs knows more than its files, which may even be deleted. */
 async function readOwnCopies({ member, oldData, probe, successor, foreign = [] }: RebuildScope, signal: AbortSignal): Promise<DataCopy[]> {
   const name = member.pod?.claim ?? member.dataDir;
-  const running = await probe.sightingAt([member.localUrl]);
+  const running = await probe.responseAt([member.localUrl]);
   if (running?.status !== undefined && running.clusterId !== successor && foreign.length === 0) {
     const remainsIn = oldData === undefined ? 'its open files, until it stops' : undefined;
     return [withHistory(memberCopyOf(name, probe.access, running.status), { kind: 'disk', remainsIn })];
@@ -109,7 +109,7 @@ async function readOwnCopies({ member, oldData, probe, successor, foreign = [] }
 /** Whatever runs at the address of an old member counts, with any cluster ID. */
 async function readOtherCopies(other: OldMember, { probe, successor }: RebuildScope): Promise<DataCopy[]> {
   const name = locationOf(other);
-  const running = await probe.sightingAt(other.clientUrls);
+  const running = await probe.responseAt(other.clientUrls);
   if (running === undefined) return [unreadableCopy('member', name, 'it does not respond')];
   // Its `--join` has made an account of its own.
   if (running.clusterId === successor) return [];

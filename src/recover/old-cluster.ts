@@ -10,7 +10,7 @@ import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
 import type { Claim } from '../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
-import { type Sighting, sightMembers } from '../backup/succession/sightings.ts';
+import { type MemberResponse, probeAddresses } from '../backup/succession/member-responses.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { fetchClaim } from './claim-port.ts';
 import type { RecoverContext } from './context.ts';
@@ -38,7 +38,7 @@ export class AddressProbe {
   readonly #context: RecoverContext;
   readonly #member: LocalMember;
   readonly #access: ClusterAccess;
-  readonly #sightings = new Map<string, Promise<Sighting | undefined>>();
+  readonly #memberResponses = new Map<string, Promise<MemberResponse | undefined>>();
   readonly #ports = new Map<string, ReturnType<typeof probePort>>();
   readonly #claims = new Map<string, Promise<Claim | undefined>>();
 
@@ -59,22 +59,22 @@ export class AddressProbe {
   }
 
   /** Probes the configured endpoints and these members, and returns everything that has responded so far. */
-  async probeMembers(members: readonly Pick<ListedMember, 'peerUrls' | 'clientUrls'>[]): Promise<Sighting[]> {
+  async probeMembers(members: readonly Pick<ListedMember, 'peerUrls' | 'clientUrls'>[]): Promise<MemberResponse[]> {
     const { signal, cluster } = this.#context;
     for (const url of [...this.#access.endpoints, ...members.flatMap((member) => this.clientUrlsOf(member))])
-      if (!this.#sightings.has(url))
-        this.#sightings.set(
+      if (!this.#memberResponses.has(url))
+        this.#memberResponses.set(
           url,
-          sightMembers(this.#access, [url], { keyPrefix: cluster.keyPrefix, signal }).then(([found]) => found),
+          probeAddresses(this.#access, [url], { keyPrefix: cluster.keyPrefix, signal }).then(([found]) => found),
         );
     for (const url of members.flatMap(({ peerUrls }) => peerUrls))
       if (!this.#ports.has(url) && /^https?:/.test(url)) this.#ports.set(url, probePort(url, signal));
-    const found = await Promise.all(this.#sightings.values());
+    const found = await Promise.all(this.#memberResponses.values());
     return found.filter((each) => each !== undefined);
   }
 
   /** Returns what has responded so far, at the configured endpoints and at all probed addresses. */
-  responses(): Promise<Sighting[]> {
+  responses(): Promise<MemberResponse[]> {
     return this.probeMembers([]);
   }
 
@@ -83,22 +83,22 @@ export class AddressProbe {
   }
 
   /** Returns what responds at one of these addresses, whatever its IDs are. */
-  async sightingAt(clientUrls: readonly string[]): Promise<Sighting | undefined> {
+  async responseAt(clientUrls: readonly string[]): Promise<MemberResponse | undefined> {
     await this.probeMembers([{ peerUrls: [], clientUrls }]);
     const [first] = await this.#responsesAt(clientUrls);
     return first;
   }
 
-  async #responsesAt(clientUrls: readonly string[]): Promise<Sighting[]> {
-    const found = await Promise.all(clientUrls.flatMap((url) => this.#sightings.get(url) ?? []));
+  async #responsesAt(clientUrls: readonly string[]): Promise<MemberResponse[]> {
+    const found = await Promise.all(clientUrls.flatMap((url) => this.#memberResponses.get(url) ?? []));
     return found.filter((each) => each !== undefined);
   }
 
   /** Hosts that were restored with etcdutl's defaults all have one member ID. Only the local address is certainly this member. */
-  async withoutDuplicatesOfSelf(sightings: readonly Sighting[]): Promise<Sighting[]> {
-    const own = await this.#sightings.get(this.#member.localUrl);
-    const hasOwnIds = ({ clusterId, memberId }: Sighting): boolean => clusterId === own?.clusterId && memberId === own.memberId;
-    return sightings.filter((each) => each === own || own?.status === undefined || !hasOwnIds(each));
+  async withoutDuplicatesOfSelf(memberResponses: readonly MemberResponse[]): Promise<MemberResponse[]> {
+    const own = await this.#memberResponses.get(this.#member.localUrl);
+    const hasOwnIds = ({ clusterId, memberId }: MemberResponse): boolean => clusterId === own?.clusterId && memberId === own.memberId;
+    return memberResponses.filter((each) => each === own || own?.status === undefined || !hasOwnIds(each));
   }
 
   /** Returns the records that any responding cluster has. */
@@ -107,7 +107,7 @@ export class AddressProbe {
   }
 
   /** @returns an empty list if the member does not report it */
-  async fetchMembers({ endpoint }: Sighting): Promise<readonly ListedMember[]> {
+  async fetchMembers({ endpoint }: MemberResponse): Promise<readonly ListedMember[]> {
     const { signal } = this.#context;
     const list = await withTimeout(LIST_TIMEOUT_MS, signal, (limited) =>
       withMember(this.#access, endpoint, (client) => client.memberList({ signal: limited })),
@@ -121,7 +121,7 @@ export class AddressProbe {
   }
 
   async describe(clusterId: string | undefined, members: readonly ListedMember[]): Promise<OldCluster> {
-    const sightings = await this.probeMembers(members);
+    const memberResponses = await this.probeMembers(members);
     const described = await Promise.all(
       members.map(async (member) => ({
         id: hex(member.id),
@@ -129,19 +129,23 @@ export class AddressProbe {
         peerUrls: member.peerUrls,
         clientUrls: this.isSelf(member) ? member.clientUrls : this.clientUrlsOf(member),
         learner: member.learner,
-        state: await this.#probeState(member, clusterId, sightings),
+        state: await this.#probeState(member, clusterId, memberResponses),
       })),
     );
     return { clusterId, members: described.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })) };
   }
 
-  async #probeState(member: ListedMember, clusterId: string | undefined, sightings: readonly Sighting[]): Promise<OldMember['state']> {
+  async #probeState(
+    member: ListedMember,
+    clusterId: string | undefined,
+    memberResponses: readonly MemberResponse[],
+  ): Promise<OldMember['state']> {
     if (this.isSelf(member)) return 'self';
 
     // The member is whatever has its ID, or responds at its address with the ID of its cluster.
-    const hasItsId = ({ memberId }: Sighting): boolean => memberId === hex(member.id);
+    const hasItsId = ({ memberId }: MemberResponse): boolean => memberId === hex(member.id);
     const atAddress = await this.#responsesAt(this.clientUrlsOf(member));
-    const matching = [...sightings.filter(hasItsId), ...atAddress.filter((each) => each.clusterId === clusterId || hasItsId(each))];
+    const matching = [...memberResponses.filter(hasItsId), ...atAddress.filter((each) => each.clusterId === clusterId || hasItsId(each))];
     if (matching.some(({ status }) => status !== undefined)) return 'responds';
     if (matching.length > 0) return 'listens';
     if (atAddress.length > 0) return 'replaced';
@@ -159,8 +163,8 @@ export class AddressProbe {
 
   /** Returns the access to the members of this cluster that respond. */
   async accessTo(clusterId: string | undefined): Promise<ClusterAccess | undefined> {
-    const sightings = await this.withoutDuplicatesOfSelf(await this.responses());
-    const endpoints = sightings.flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
+    const memberResponses = await this.withoutDuplicatesOfSelf(await this.responses());
+    const endpoints = memberResponses.flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
     return endpoints.length === 0 ? undefined : accessThrough(this.#access, [...new Set(endpoints)]);
   }
 
@@ -228,7 +232,7 @@ export class AddressProbe {
   async #readOwnMember({ members }: OldCluster): Promise<Read[]> {
     const { localUrl } = this.#member;
     const own = members.find(({ state }) => state === 'self');
-    const hasStatus = (await this.#sightings.get(localUrl))?.status !== undefined;
+    const hasStatus = (await this.#memberResponses.get(localUrl))?.status !== undefined;
     if (own === undefined || hasStatus || (await probePort(localUrl, this.#context.signal)) !== 'open') return [];
     return [await this.readSilent(own.name, localUrl)];
   }

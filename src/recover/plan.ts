@@ -221,11 +221,11 @@ async function observeSuperseded(journal: SavedJournal, readings: Readings, give
 }
 
 async function compareHistories(situation: Situation, { cluster, signal }: RecoverContext): Promise<GatheredFacts['history']> {
-  const { disk, own, current, sightings, probe } = situation;
+  const { disk, own, current, memberResponses, probe } = situation;
   const access = await probe.accessTo(current.clusterId);
   if (disk === undefined || own === undefined || access === undefined) return { differs: undefined };
   for (const { id, name } of current.members.filter(({ state }) => state === 'responds')) {
-    const status = sightings.find((each) => each.status !== undefined && hex(each.status.memberId) === id)?.status;
+    const status = memberResponses.find((each) => each.status !== undefined && hex(each.status.memberId) === id)?.status;
     const reason = status && (await compareWithMember(disk, status, { access, keyPrefix: cluster.keyPrefix }, signal));
     if (reason !== undefined) return { differs: { member: name, reason } };
   }

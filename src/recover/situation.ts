@@ -11,7 +11,7 @@ import { type DataDirectory, inspectDataDir } from '../restore/from-member/inspe
 import { traceMembers } from '../restore/from-member/member-traces.ts';
 import { parseInitialCluster } from '../restore/build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
-import type { Sighting } from '../backup/succession/sightings.ts';
+import type { MemberResponse } from '../backup/succession/member-responses.ts';
 import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
 import { othersOf } from './decide/members.ts';
@@ -33,7 +33,7 @@ export interface Situation extends SituationFacts, Reads {
   /** The hosts that `initial-cluster` or the newest backup names, and `current` does not list. */
   readonly unlisted: readonly OldMember[];
   /** The members of `current` that respond. */
-  readonly sightings: readonly Sighting[];
+  readonly memberResponses: readonly MemberResponse[];
   /** The highest revision that this host's disk or a responding member has. */
   readonly revision: bigint;
 }
@@ -49,7 +49,7 @@ interface Evidence extends Pick<Situation, 'member' | 'disk'> {
   readonly staleMembers: readonly ListedMember[];
 }
 
-interface IdentifiedCluster extends Pick<Situation, 'current' | 'sightings'> {
+interface IdentifiedCluster extends Pick<Situation, 'current' | 'memberResponses'> {
   readonly successions: readonly Succession[];
 }
 
@@ -58,7 +58,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
   const probe = new AddressProbe(member, context);
   const evidence = await readEvidence(member, probe, context);
   const cluster = await identifyCluster(evidence, recorded, probe);
-  const { current, sightings } = cluster;
+  const { current, memberResponses } = cluster;
   const revisions = revisionsOf(evidence, cluster);
   const stored = await probeStoredCluster(evidence, { ...cluster, revision: revisions.highest }, probe, context);
   const { reads, quorum } = await probe.readThrough(current);
@@ -83,7 +83,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
     probe,
     disk: evidence.disk,
     current,
-    sightings,
+    memberResponses,
     quorum,
     revision: revisions.highest,
   };
@@ -120,10 +120,10 @@ async function readMembersOnDisk(
 /** A member that reports its status also has the current list. */
 async function probeStaleMembers(
   { staleMembers }: Evidence,
-  { current, sightings }: IdentifiedCluster,
+  { current, memberResponses }: IdentifiedCluster,
   probe: AddressProbe,
 ): Promise<readonly OldMember[]> {
-  if (sightings.some(({ status }) => status !== undefined)) return [];
+  if (memberResponses.some(({ status }) => status !== undefined)) return [];
   const { members } = await probe.describe(current.clusterId, staleMembers);
   return members;
 }
@@ -139,7 +139,7 @@ async function identifyCluster(evidence: Evidence, recorded: Recorded, probe: Ad
   const clusterId = running?.clusterId ?? member.identity?.clusterId ?? newestBackup?.manifest.clusterId;
   const current = await probe.describe(clusterId, bestMemberList(clusterId, running, evidence));
   const responses = await probe.responses();
-  return { current, sightings: responses.filter((each) => each.clusterId === clusterId), successions };
+  return { current, memberResponses: responses.filter((each) => each.clusterId === clusterId), successions };
 }
 
 function bestMemberList(
@@ -163,9 +163,9 @@ interface Revisions {
   readonly highest: bigint;
 }
 
-function revisionsOf({ member, disk }: Evidence, { current, sightings }: IdentifiedCluster): Revisions {
-  const local = sightings.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision;
-  const reported = maxOf(0n, ...sightings.flatMap(({ status }) => status?.revision ?? []));
+function revisionsOf({ member, disk }: Evidence, { current, memberResponses }: IdentifiedCluster): Revisions {
+  const local = memberResponses.find(({ endpoint }) => endpoint === member.localUrl)?.status?.revision;
+  const reported = maxOf(0n, ...memberResponses.flatMap(({ status }) => status?.revision ?? []));
   const isForeignDisk = member.identity !== undefined && member.identity.clusterId !== current.clusterId;
   if (isForeignDisk || local !== undefined) return { local, reported, highest: reported };
   return { local, reported, highest: maxOf(reported, estimatedRevisionOf(disk)) };
@@ -242,7 +242,7 @@ async function probeUnlisted(
   const unlisted: OldMember[] = [];
   const candidates = await probe.describe(current.clusterId, [...configuredMembers, ...membersInBackup]);
   for (const other of othersOf([candidates])) {
-    const memberId = (await probe.sightingAt(other.clientUrls))?.memberId;
+    const memberId = (await probe.responseAt(other.clientUrls))?.memberId;
     const isSame = ({ id, name, peerUrls }: OldMember): boolean =>
       id === memberId || name === other.name || peerUrls.some((url) => other.peerUrls.includes(url));
     const isThisHost = other.name === member.name || other.clientUrls.includes(member.clientUrl);
@@ -284,9 +284,9 @@ interface RespondingCluster {
 }
 
 /** Fetches the member list of each cluster from its member with the highest applied index, which has the newest one. */
-function fetchClusters(sightings: readonly Sighting[], probe: AddressProbe): Promise<RespondingCluster[]> {
-  const appliedOf = ({ status }: Sighting): bigint => status?.raftAppliedIndex ?? 0n;
-  const newestFirst = sightings.toSorted((a, b) => Number(appliedOf(b) - appliedOf(a)));
+function fetchClusters(memberResponses: readonly MemberResponse[], probe: AddressProbe): Promise<RespondingCluster[]> {
+  const appliedOf = ({ status }: MemberResponse): bigint => status?.raftAppliedIndex ?? 0n;
+  const newestFirst = memberResponses.toSorted((a, b) => Number(appliedOf(b) - appliedOf(a)));
   const onePerCluster = newestFirst.filter((each) => each === newestFirst.find(({ clusterId }) => clusterId === each.clusterId));
   return Promise.all(onePerCluster.map(async (each) => ({ clusterId: each.clusterId, members: await probe.fetchMembers(each) })));
 }

@@ -200,11 +200,11 @@ function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation
 }
 
 /** @param candidate undefined if this host has no data at all */
-function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightings, current, member }: Situation): void {
+function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, memberResponses, current, member }: Situation): void {
   if (candidate?.kind === 'disk' && candidate.disk === undefined)
     throw newerElsewhere(describeSource(candidate), candidate.host ?? candidate.name);
   const self = current.members.find(({ state }) => state === 'self')?.id;
-  const statuses = sightings.flatMap(({ status }) => status ?? []);
+  const statuses = memberResponses.flatMap(({ status }) => status ?? []);
   const others = statuses
     .filter(({ memberId }) => hex(memberId) !== self)
     .map((status) => ({ ...status, name: current.members.find(({ id }) => id === hex(status.memberId))?.name ?? hex(status.memberId) }));
@@ -220,11 +220,15 @@ function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightin
 }
 
 /** Intact data comes before a salvage, and before an older meta page if it is as new. */
-function findIntactPeer({ survivor }: PreparedRestore, { sources }: RankedSources, { sightings, current }: Situation): Refusal | undefined {
+function findIntactPeer(
+  { survivor }: PreparedRestore,
+  { sources }: RankedSources,
+  { memberResponses, current }: Situation,
+): Refusal | undefined {
   const base = survivor?.reconstruction?.base;
   if (base !== 'salvage' && base !== 'older-meta-page') return undefined;
   const own = sources.find(({ disk }) => disk !== undefined);
-  const running = sightings.flatMap(({ status }) => {
+  const running = memberResponses.flatMap(({ status }) => {
     if (status === undefined) return [];
     const peer = current.members.find(({ id, state }) => state !== 'self' && id === hex(status.memberId));
     return peer === undefined ? [] : [{ name: peer.name, index: status.raftIndex }];
@@ -243,14 +247,14 @@ function findIntactPeer({ survivor }: PreparedRestore, { sources }: RankedSource
 
 async function openAndRead(
   source: Source,
-  { member, quorum, sightings }: Situation,
+  { member, quorum, memberResponses }: Situation,
   { options, sink }: SourceRequest,
   context: RecoverContext,
 ): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
   // A member with a quorum keeps writing to its database.
   const scanFirst = quorum === undefined || undefined;
   const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst } } : source;
-  const running = sightings.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
+  const running = memberResponses.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
   const etcdVersion = options.etcdVersion ?? member.etcdVersion ?? running;
   const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
   try {

@@ -257,12 +257,12 @@ describe('the check for `copy`', () => {
   });
 });
 
-describe('a seam', () => {
+describe('a discontinuity', () => {
   const days = ['2026-11-15', '2026-11-16', '2026-11-17', '2026-11-18'].map((day) => backup(day));
-  const seams = [days[2]!];
+  const discontinuities = [days[2]!];
 
   test('is kept, and so is the newest verified backup before it', () => {
-    const { kept, reasons } = decide(days, { keepLast: 1 }, { seams });
+    const { kept, reasons } = decide(days, { keepLast: 1 }, { discontinuities });
     expect(kept).toEqual(['2026-11-16', '2026-11-17', '2026-11-18']);
     expect(reasons['2026-11-16']).toEqual([
       'the newest verified backup before 2026-11-17, which may come from a different etcd cluster (see accept-cluster)',
@@ -270,13 +270,13 @@ describe('a seam', () => {
     expect(decide(days, { keepLast: 1 }).kept).toEqual(['2026-11-18']);
   });
 
-  test('also protects that backup on a store without the seam', () => {
-    expect(decide([days[0]!, days[1]!, days[3]!], { keepLast: 1 }, { seams }).kept).toEqual(['2026-11-16', '2026-11-18']);
+  test('also protects that backup on a store without the discontinuity', () => {
+    expect(decide([days[0]!, days[1]!, days[3]!], { keepLast: 1 }, { discontinuities }).kept).toEqual(['2026-11-16', '2026-11-18']);
   });
 
   test('protects an older backup if the newest one is suspect', () => {
     const withSuspect = days.with(1, { ...days[1]!, suspect: true });
-    expect(decide(withSuspect, { keepLast: 1 }, { seams }).kept).toEqual(['2026-11-15', '2026-11-17', '2026-11-18']);
+    expect(decide(withSuspect, { keepLast: 1 }, { discontinuities }).kept).toEqual(['2026-11-15', '2026-11-17', '2026-11-18']);
   });
 });
 

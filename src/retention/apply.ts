@@ -84,7 +84,7 @@ export function wouldKeep(input: RetentionInput, candidate: RetentionBackup): bo
 }
 
 /** Returns the reasons why a backup must be kept, regardless of the rules. */
-function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs, seams = [] }: GuardInput): string[] {
+function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs, discontinuities = [] }: GuardInput): string[] {
   const { isKnown, isCurrent, isReleased, laterAreAccepted, good } = generation;
   const reasons = pins.filter(({ id }) => id === backup.id).map(({ reason }) => reason);
   // No backup is known to be newer than an undated backup, so any other verified backup has to suffice.
@@ -99,12 +99,15 @@ function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs
     if (!isCurrent && !isReleased) reasons.push('the newest verified backup of an earlier generation');
     else reasons.push(good.length === 1 ? 'the last verified backup' : 'the newest verified backup');
   }
-  for (const seam of seams) {
-    const before = good.find((each) => each.lineage === seam.lineage && isOlder(each, seam));
+  for (const discontinuity of discontinuities) {
+    const before = good.find((each) => each.lineage === discontinuity.lineage && isOlder(each, discontinuity));
     if (before?.id === backup.id)
-      reasons.push(`the newest verified backup before ${seam.id}, which may come from a different etcd cluster (see accept-cluster)`);
+      reasons.push(
+        `the newest verified backup before ${discontinuity.id}, which may come from a different etcd cluster (see accept-cluster)`,
+      );
     // Without this backup, nothing would show that the earlier backups may have a different history.
-    if (seam.id === backup.id) reasons.push('it may come from a different etcd cluster than the backups before it (see accept-cluster)');
+    if (discontinuity.id === backup.id)
+      reasons.push('it may come from a different etcd cluster than the backups before it (see accept-cluster)');
   }
   if (good[0] === undefined || isOlder(good[0], backup)) reasons.push('no newer verified backup exists');
   return reasons;

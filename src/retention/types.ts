@@ -58,7 +58,7 @@ export interface RetentionInput {
     readonly clone?: boolean;
   }[];
   /** Backups that may start a different history, and are not accepted yet. This store may not have them. */
-  readonly seams?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];
+  readonly discontinuities?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];
   /** By backup ID. Unlike a pin, a wait ends when the store runs short of space. */
   readonly waits?: ReadonlyMap<string, readonly Wait[]>;
 }

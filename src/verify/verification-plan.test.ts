@@ -30,7 +30,16 @@ function held(takenDays: number, checkedDays?: number, outcome: 'ok' | 'failed' 
 
 function catalogOf(backups: readonly Backup[]): Catalog {
   const sorted = backups.toSorted((a, b) => a.timeMs - b.timeMs);
-  return { cluster: 'prod', backups: sorted, generations: [], seams: [], acceptances: [], oddities: [], leftovers: [], unreachable: [] };
+  return {
+    cluster: 'prod',
+    backups: sorted,
+    generations: [],
+    discontinuities: [],
+    acceptances: [],
+    anomalies: [],
+    leftovers: [],
+    unreachable: [],
+  };
 }
 
 const due = (backups: readonly Backup[], policy = daily): string[] =>

@@ -118,8 +118,8 @@ function dueOn(
 }
 
 /** Returns the IDs of the backups that have an unreadable verification result. */
-function unreadableChecksOf({ oddities }: Catalog): ReadonlySet<string> {
-  const keys = oddities.filter(({ kind }) => kind === 'unreadable-check').map(({ key }) => parseKey(key));
+function unreadableChecksOf({ anomalies }: Catalog): ReadonlySet<string> {
+  const keys = anomalies.filter(({ kind }) => kind === 'unreadable-check').map(({ key }) => parseKey(key));
   return new Set(keys.flatMap((key) => (key?.type === 'check' && key.kind === 'verify' ? key.id : [])));
 }
 

@@ -31,7 +31,7 @@ export async function pruneFilesOnlyStores(
   if (filesOnlyStores.length === 0) return;
   const known = new Set(catalog.backups.map(({ id }) => id).filter((id) => !removed.has(id)));
   // These include manifests with a newer schema, and backups that are still being published.
-  for (const { key } of [...catalog.oddities, ...catalog.leftovers]) {
+  for (const { key } of [...catalog.anomalies, ...catalog.leftovers]) {
     const parsed = parseKey(key);
     if (parsed !== undefined && 'id' in parsed) known.add(parsed.id);
   }

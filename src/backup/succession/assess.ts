@@ -14,7 +14,7 @@ import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, succ
 import { probeKeptQuorum } from './contest.ts';
 import { findDisputes } from './disputes.ts';
 import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
-import { dialable, type Sighting, sightMembers } from './sightings.ts';
+import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
 import type { Side, SuccessionState } from './types.ts';
 import { expectedVoters, readAcceptedSize } from './voters.ts';
 
@@ -50,25 +50,26 @@ export async function assessSuccession(
   const statuses = statusesOf(view).toSorted((a, b) => Number(b.raftAppliedIndex - a.raftAppliedIndex));
   const endpoint = statuses[0]?.endpoint;
   const served = endpoint === undefined ? undefined : await readSuccession(access, endpoint, limited()).catch(() => undefined);
-  const own = statuses.map((status): Sighting => {
+  const own = statuses.map((status): MemberResponse => {
     return { endpoint: status.endpoint, clusterId, memberId: hex(status.memberId), status, records: served?.records };
   });
   const known = successionsAround(mergeSuccessions([...stored, ...(served?.records ?? [])]), clusterId);
   const responding = view.strays.map((stray) => stray.endpoint);
-  const others = await sightMembers(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs, responding });
+  const others = await probeAddresses(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs, responding });
   const foreign = others.filter((each) => each.clusterId !== clusterId);
-  const sightings = [...own, ...foreign];
-  const merged = successionsAround(mergeSuccessions([...stored, ...sightings.flatMap(({ records = [] }) => records)]), clusterId);
+  const memberResponses = [...own, ...foreign];
+  const merged = successionsAround(mergeSuccessions([...stored, ...memberResponses.flatMap(({ records = [] }) => records)]), clusterId);
   const kept = await Promise.all(
     merged.map(
-      async (each) => winnerOf(each) === each.successor && each.choice === undefined && probeKeptQuorum(access, each, sightings, context),
+      async (each) =>
+        winnerOf(each) === each.successor && each.choice === undefined && probeKeptQuorum(access, each, memberResponses, context),
     ),
   );
   const records = merged.map((each, index): Succession => (kept[index] === true ? { ...each, contested: true } : each));
-  const isRelated = (each: Sighting): boolean =>
+  const isRelated = (each: MemberResponse): boolean =>
     each.clusterId === clusterId || records.some((one) => [one.predecessor, one.successor].includes(each.clusterId));
-  const related = sightings.filter(isRelated);
-  const lacksRecords = ({ records: held }: Sighting): boolean =>
+  const related = memberResponses.filter(isRelated);
+  const lacksRecords = ({ records: held }: MemberResponse): boolean =>
     held !== undefined && records.slice(-MAX_RECORDS_IN_ETCD).some((each) => !isKnownTo(held, each));
   const sizes = { restored: votersBefore, reached: votersReached };
   const isSmaller = endpoint !== undefined && view.listed !== undefined && view.voters < expectedVoters(records, clusterId, sizes);
@@ -129,15 +130,15 @@ function addressesToAsk(access: ClusterAccess, view: ClusterView, records: reado
   ];
 }
 
-function sideOf(clusterId: string, sightings: readonly Sighting[], view: ClusterView, records: readonly Succession[]): Side {
+function sideOf(clusterId: string, memberResponses: readonly MemberResponse[], view: ClusterView, records: readonly Succession[]): Side {
   const recorded = records.flatMap(({ members }) => members);
-  const nameOf = ({ memberId, endpoint }: Sighting): string => {
+  const nameOf = ({ memberId, endpoint }: MemberResponse): string => {
     const listed = clusterId === hex(view.clusterId) ? view.members.find(({ id }) => hex(id) === memberId) : undefined;
     const former = recorded.find(({ id }) => id === memberId) ?? recorded.find(({ clientUrls }) => clientUrls.includes(endpoint));
     return listed === undefined ? former?.name || memberId : labelOf(listed);
   };
-  const statuses = sightings.flatMap(({ status }) => status ?? []);
-  const members = new Map(sightings.map((each) => [each.memberId, { name: nameOf(each), endpoint: each.endpoint }]));
+  const statuses = memberResponses.flatMap(({ status }) => status ?? []);
+  const members = new Map(memberResponses.map((each) => [each.memberId, { name: nameOf(each), endpoint: each.endpoint }]));
   return {
     clusterId,
     members: [...members.values()].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })),

@@ -8,26 +8,33 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
 import type { Store } from '../../store/types.ts';
 import type { StoresContext } from './in-stores.ts';
-import { dialable, fetchMemberClock, RESPONSE_TIMEOUT_MS, type Sighting, sightMembers, type SightOptions } from './sightings.ts';
+import {
+  dialable,
+  fetchMemberClock,
+  RESPONSE_TIMEOUT_MS,
+  type MemberResponse,
+  probeAddresses,
+  type AddressProbeOptions,
+} from './member-responses.ts';
 
 /** Both the start time of a process and the `Date` header can be off by a second. */
 const MARGIN_MS = 2_000;
 
 /**
- * @param sightings the members of both clusters that respond
+ * @param memberResponses the members of both clusters that respond
  * @returns undefined if the old cluster has a quorum, but too few of its voters report their uptime, or the age of the
  *   recovery is unknown
  */
 export async function probeKeptQuorum(
   access: ClusterAccess,
   succession: Succession,
-  sightings: readonly Sighting[],
+  memberResponses: readonly MemberResponse[],
   { signal, now }: Pick<StoresContext, 'signal' | 'now'>,
 ): Promise<boolean | undefined> {
-  const voters = oldVotersAmong(sightings, succession);
+  const voters = oldVotersAmong(memberResponses, succession);
   const majority = majorityOf(succession);
   if (voters.length < majority || !voters.some(mayHaveLeader)) return false;
-  const successor = sightings.find(({ clusterId }) => clusterId === succession.successor);
+  const successor = memberResponses.find(({ clusterId }) => clusterId === succession.successor);
   const [reference, ...clocks] = await Promise.all(
     [successor, ...voters].map(async (each) => each && fetchMemberClock(access, each.endpoint, signal)),
   );
@@ -52,11 +59,11 @@ export async function findJoinRefusal(
 ): Promise<WardenError | undefined> {
   // The daemon loads this module, and opens no store itself.
   const { listSuccessions } = await import('./in-stores.ts');
-  const [stored, sightings] = await Promise.all([
+  const [stored, memberResponses] = await Promise.all([
     listSuccessions(stores, succession.cluster, context),
-    sightBothClusters(access, succession, { keyPrefix, signal: context.signal }),
+    probeBothClusters(access, succession, { keyPrefix, signal: context.signal }),
   ]);
-  const copies = [succession, ...stored.records, ...sightings.flatMap(({ records = [] }) => records)];
+  const copies = [succession, ...stored.records, ...memberResponses.flatMap(({ records = [] }) => records)];
   const merged = mergeSuccessions(copies).find(({ id }) => id === succession.id)!;
   const { predecessor, successor, host, choice, withdrawn } = merged;
   const winner = winnerOf(merged);
@@ -66,7 +73,7 @@ export async function findJoinRefusal(
       hint: `keep this member as it is, and run \`etcd-warden recover --undo\` on the hosts of cluster ${successor}`,
     });
   }
-  const kept = winner === undefined || (choice === undefined && (await probeKeptQuorum(access, merged, sightings, context)));
+  const kept = winner === undefined || (choice === undefined && (await probeKeptQuorum(access, merged, memberResponses, context)));
   if (kept === false) return undefined;
   return new WardenError(
     'refused',
@@ -76,25 +83,25 @@ export async function findJoinRefusal(
 }
 
 /** If an old voter has a leader, a majority runs. Its members that did not respond are slow, not lost, and get more time. */
-async function sightBothClusters(access: ClusterAccess, succession: Succession, options: SightOptions): Promise<Sighting[]> {
+async function probeBothClusters(access: ClusterAccess, succession: Succession, options: AddressProbeOptions): Promise<MemberResponse[]> {
   const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
-  const prompt = await sightMembers(access, urls, options);
+  const prompt = await probeAddresses(access, urls, options);
   const voters = oldVotersAmong(prompt, succession);
   const lacksRunningVoters = voters.some(mayHaveLeader) && voters.length < majorityOf(succession);
   if (!lacksRunningVoters) return prompt;
 
   const missing = urls.filter((url) => !prompt.some(({ endpoint }) => endpoint === dialable(access, url)));
-  const slow = await sightMembers(access, missing, { ...options, contactMs: RESPONSE_TIMEOUT_MS });
+  const slow = await probeAddresses(access, missing, { ...options, contactMs: RESPONSE_TIMEOUT_MS });
   return [...prompt, ...slow];
 }
 
 /** Counts a voter once, even if it responds at several addresses. */
-function oldVotersAmong(sightings: readonly Sighting[], { predecessor }: Succession): Sighting[] {
-  const old = sightings.filter(({ clusterId, status }) => clusterId === predecessor && status?.role !== 'learner');
+function oldVotersAmong(memberResponses: readonly MemberResponse[], { predecessor }: Succession): MemberResponse[] {
+  const old = memberResponses.filter(({ clusterId, status }) => clusterId === predecessor && status?.role !== 'learner');
   return [...new Map(old.map((each) => [each.memberId, each])).values()];
 }
 
-function mayHaveLeader({ status }: Sighting): boolean {
+function mayHaveLeader({ status }: MemberResponse): boolean {
   return status?.leader !== 0n;
 }
 

@@ -6,17 +6,17 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../../etcd/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { disputeOf } from './dispute-verdict.ts';
-import type { Sighting } from './sightings.ts';
+import type { MemberResponse } from './member-responses.ts';
 import type { Dispute, Party, RivalVoter } from './types.ts';
 
 const LIST_TIMEOUT_MS = 5_000;
 
-type Responder = Pick<Sighting, 'endpoint' | 'memberId' | 'status'>;
+type Responder = Pick<MemberResponse, 'endpoint' | 'memberId' | 'status'>;
 
 interface DisputeSearch {
   readonly view: ClusterView;
   /** The members of other clusters that no record relates to the selected one. */
-  readonly unrelated: readonly Sighting[];
+  readonly unrelated: readonly MemberResponse[];
   readonly acceptedIds: readonly string[];
 }
 

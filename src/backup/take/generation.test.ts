@@ -72,9 +72,9 @@ describe('the lineage of a backup', () => {
       cluster: 'prod',
       backups: [],
       generations: [],
-      seams: [],
+      discontinuities: [],
       acceptances: [],
-      oddities: [],
+      anomalies: [],
       leftovers: [],
       unreachable: [],
     };

@@ -46,7 +46,7 @@ export function assignLineage(catalog: Catalog, view: ClusterView, request: Hist
   const current = generationFor(catalog, observed.clusterId);
   if (verdict.kind === 'same') {
     const { lineage, parent } = verdict;
-    const isUncertain = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
+    const isUncertain = catalog.discontinuities.some((discontinuity) => discontinuity.lineage === lineage && !discontinuity.accepted);
     const isBesideOther =
       catalog.running !== undefined && (current !== catalog.generations.at(-1) || catalog.generations.some(({ clone }) => clone === true));
     const accepts =

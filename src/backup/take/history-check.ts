@@ -158,9 +158,9 @@ function hasRestartedRaftLog({ revision, consistentIndex }: Head, before: Manife
 /** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */
 function comparableBackups({ backups }: Catalog, lineage: string): Backup[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
-  const seam = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');
+  const discontinuity = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');
   return own
-    .slice(Math.max(0, seam))
+    .slice(Math.max(0, discontinuity))
     .filter(({ manifest, suspect }) => manifest.history !== undefined && suspect === undefined)
     .slice(-MAX_COMPARED_BACKUPS)
     .reverse();

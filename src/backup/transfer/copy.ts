@@ -82,10 +82,10 @@ export async function copyMissing(cluster: ClusterConfig, context: JobContext): 
 }
 
 /** Whether a backup has been published since the listing. A store that does not respond has none. */
-async function hasNewerBackup(stores: readonly Store[], { cluster, backups, oddities }: Catalog, signal: AbortSignal): Promise<boolean> {
+async function hasNewerBackup(stores: readonly Store[], { cluster, backups, anomalies }: Catalog, signal: AbortSignal): Promise<boolean> {
   const newest = backups.at(-1);
   if (newest === undefined) return false;
-  const known = new Set([...backups.map(({ id }) => id), ...oddities.map(({ key }) => idOfManifest(key))]);
+  const known = new Set([...backups.map(({ id }) => id), ...anomalies.map(({ key }) => idOfManifest(key))]);
   const options = {
     signal: AbortSignal.any([signal, AbortSignal.timeout(SLOW_STORE_TIMEOUT_MS)]),
     startAfter: backupPrefix(cluster, newest.id),

@@ -1,6 +1,6 @@
 /**
  * Finds backups that have older data than an earlier backup. Without quorum, a member that missed writes is still backed
- * up. Its backup is a seam, so it is sorted by its time, after the backup that has those writes.
+ * up. Its backup is a discontinuity, so it is sorted by its time, after the backup that has those writes.
  */
 import type { Backup } from '../types.ts';
 
@@ -9,15 +9,15 @@ import type { Backup } from '../types.ts';
  * @param backups oldest first
  */
 export function withLaggingMarked(backups: readonly Backup[]): Backup[] {
-  const lineagesWithSeam = new Set<string>();
+  const discontinuousLineages = new Set<string>();
   const newestByLineage = new Map<string, Backup>();
   return backups.map((backup) => {
     const { lineage, revision, history } = backup.manifest;
-    if (history?.relation === 'unknown') lineagesWithSeam.add(lineage);
+    if (history?.relation === 'unknown') discontinuousLineages.add(lineage);
 
     const newest = newestByLineage.get(lineage);
     const hasLowerRevision = newest !== undefined && BigInt(revision) < BigInt(newest.manifest.revision);
-    if (hasLowerRevision && lineagesWithSeam.has(lineage)) return { ...backup, behind: newest.id };
+    if (hasLowerRevision && discontinuousLineages.has(lineage)) return { ...backup, behind: newest.id };
 
     const isRestorable = backup.supersededBy === undefined && backup.copies.some(({ verified }) => verified);
     if (isRestorable) newestByLineage.set(lineage, backup);

@@ -57,7 +57,7 @@ test('the revision of a suspect backup does not change the order', async () => {
   expect(revisions(catalog)).toEqual(['999999999', '40']);
 });
 
-test('revisions before and after a seam are not compared', async () => {
+test('revisions before and after a discontinuity are not compared', async () => {
   const catalog = await catalogOf(
     { time: '2026-11-22T09:00:00.000Z', revision: '100' },
     { time: '2026-11-22T10:00:00.000Z', revision: '90', history: { relation: 'unknown', raftIndex: '95', records: [] } },

@@ -124,7 +124,7 @@ function byContent<T extends Listed>(backups: readonly T[]): T[] {
 }
 
 /**
- * Numbers the parts of a lineage that definitely share one history: a seam starts a new part, and every other backup
+ * Numbers the parts of a lineage that definitely share one history: a discontinuity starts a new part, and every other backup
  * belongs to the part of its parent.
  * @param backups sorted by ID
  */

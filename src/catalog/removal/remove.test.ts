@@ -74,7 +74,7 @@ describe('removing a backup from a store', () => {
     const manifest = seedBackup([store]);
     store.fail('delete', new Error('503'), '.db.zst');
     await expect(remove(store, manifest)).rejects.toThrow('503');
-    expect(await readCatalog([store], 'prod', { signal })).toMatchObject({ backups: [], oddities: [{ kind: 'data-without-manifest' }] });
+    expect(await readCatalog([store], 'prod', { signal })).toMatchObject({ backups: [], anomalies: [{ kind: 'data-without-manifest' }] });
     store.heal();
     expect(await remove(store, manifest)).toMatchObject({ outcome: 'absent', removed: [keyOfData(manifest)] });
     expect(await remove(store, manifest)).toEqual({ outcome: 'absent', removed: [], kept: [] });

@@ -1,6 +1,6 @@
 /**
  * Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
- * reports other unexpected objects in `oddities`.
+ * reports other unexpected objects in `anomalies`.
  */
 import { parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
@@ -171,7 +171,7 @@ function previouslyPublished(leftovers: readonly ParsedLeftover[]): ReadonlySet<
 }
 
 /** Returns the backups that have any object on another store. */
-function idsElsewhere({ backups, oddities: anomalies }: Catalog, store: string): Set<string> {
+function idsElsewhere({ backups, anomalies }: Catalog, store: string): Set<string> {
   const anomalyKeys = anomalies.filter((each) => each.store !== store).map(({ key }) => parseKey(key));
   return new Set([
     ...backups.map(({ id }) => id),

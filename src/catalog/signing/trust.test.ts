@@ -60,7 +60,7 @@ describe('with trusted keys', () => {
     expect((await readCatalog(stores, 'prod', { signal })).backups).toHaveLength(3);
     const catalog = await read();
     expect(findBackup(catalog, 'latest').id).toBe(newest!.id);
-    expect(catalog.oddities).toMatchObject([{ kind: 'not-signed', key: keyOfManifest(forged) }, { store: 'b' }]);
+    expect(catalog.anomalies).toMatchObject([{ kind: 'not-signed', key: keyOfManifest(forged) }, { store: 'b' }]);
     expect(() => findBackup(catalog, forged.id)).toThrow(expect.objectContaining({ code: 'not-signed' }));
     expect(findBackup(await read(stores, { ...trust, except: [forged.id] }), forged.id).id).toBe(forged.id);
   });

@@ -77,9 +77,9 @@ describe('catalog notes', () => {
     cluster: 'prod',
     backups: [],
     generations: [],
-    seams: [],
+    discontinuities: [],
     acceptances: [],
-    oddities: [],
+    anomalies: [],
     leftovers: [],
     unreachable: [],
   };
@@ -93,7 +93,7 @@ describe('catalog notes', () => {
     const notes = catalogNotes({
       ...empty,
       generations: [generation, { ...generation, lineage: 'def', accepted: false }],
-      oddities: [{ store: 's3', key: 'prod/x', kind: 'foreign', detail: 'not a name of ours', modified: new Date(0) }],
+      anomalies: [{ store: 's3', key: 'prod/x', kind: 'foreign', detail: 'not a name of ours', modified: new Date(0) }],
       unreachable: [{ store: 'nfs', error: new WardenError('store-unavailable', 'no route') }],
     });
     expect(notes).toEqual([
@@ -106,8 +106,8 @@ describe('catalog notes', () => {
   test('names a modified manifest even if another store has the signed one', () => {
     const backup = { id: '20261122T100000123Z-k3f9qa' };
     const anomaly = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;
-    const oddities = [{ ...anomaly, key: `prod/${backup.id}.r7.json` }];
-    const notes = (backups: unknown[]): string[] => catalogNotes({ ...empty, oddities, backups: backups as Catalog['backups'] });
+    const anomalies = [{ ...anomaly, key: `prod/${backup.id}.r7.json` }];
+    const notes = (backups: unknown[]): string[] => catalogNotes({ ...empty, anomalies, backups: backups as Catalog['backups'] });
     expect(notes([backup])).toEqual([`s3: prod/${backup.id}.r7.json: not-signed (its signature is not valid)`]);
     expect(notes([])).toEqual([expect.stringContaining(`1 backup without a trusted signature: ${backup.id}`)]);
   });

@@ -134,11 +134,11 @@ export function backupJson(backup: Backup): Record<string, unknown> {
 }
 
 /** Returns everything in the catalog except the backups. */
-export function catalogJson({ generations, seams, oddities, unreachable }: Catalog): Record<string, unknown> {
+export function catalogJson({ generations, discontinuities, anomalies, unreachable }: Catalog): Record<string, unknown> {
   return {
     generations,
-    seams: seams.map((seam) => pick(seam, 'id', 'lineage', 'accepted')),
-    oddities: oddities.map((anomaly) => ({ ...anomaly, modified: anomaly.modified.toISOString() })),
+    seams: discontinuities.map((discontinuity) => pick(discontinuity, 'id', 'lineage', 'accepted')),
+    oddities: anomalies.map((anomaly) => ({ ...anomaly, modified: anomaly.modified.toISOString() })),
     unreachable: unreachable.map(({ store, error }) => ({ store, message: error.message })),
   };
 }
@@ -146,7 +146,7 @@ export function catalogJson({ generations, seams, oddities, unreachable }: Catal
 /** Limits the listed IDs, because a store can have hundreds of older backups. */
 const MAX_LISTED_IDS = 20;
 
-function unsignedNote(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[] {
+function unsignedNote(catalog: Pick<Catalog, 'backups' | 'anomalies'>): string[] {
   const ids = unsignedBackups(catalog);
   if (ids.length === 0) return [];
   const more = ids.length > MAX_LISTED_IDS ? ` and ${count(ids.length - MAX_LISTED_IDS, 'older backup')}` : '';
@@ -169,14 +169,14 @@ function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', str
 }
 
 /** Lists problems in the catalog that the operator should know about. */
-export function catalogNotes({ cluster, backups, generations, seams, oddities, unreachable }: Catalog): string[] {
+export function catalogNotes({ cluster, backups, generations, discontinuities, anomalies, unreachable }: Catalog): string[] {
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
   const accept = `if this is the right cluster: ${acceptCommand}`;
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
-    ...unsignedNote({ backups, oddities }),
-    ...oddities
+    ...unsignedNote({ backups, anomalies }),
+    ...anomalies
       // If another store has the signed manifest, this copy was modified or replaced.
       .filter(({ kind, key }) => kind !== 'not-signed' || backups.some(({ id }) => id === idOfManifest(key)))
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
@@ -203,7 +203,7 @@ export function catalogNotes({ cluster, backups, generations, seams, oddities, u
       ([clusterId, own]) =>
         `cluster ${clusterId} is superseded by cluster ${own[0]!.supersededBy}, so its backups from ${own[0]!.id} on are used only by their ID`,
     ),
-    ...seams
+    ...discontinuities
       .filter(({ accepted }) => !accepted)
       .map(({ id }) =>
         newerData.get(id) !== undefined

@@ -3,7 +3,7 @@ import { promisedWindow } from '../../changes/store-bases.ts';
 import { type Assessment, hasCaveat } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
 import type { Fault } from '../../doctor/assessment/faults.ts';
-import { sicknessOf } from '../../doctor/members/sickness.ts';
+import { replicationFaultsOf } from '../../doctor/members/replication.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -76,7 +76,7 @@ function storesJson(report: StatusReport): object | undefined {
 export function statusText(report: StatusReport): Text {
   const { host, largestWriter, hasWatched, advice, faults } = report;
   return [
-    sicknessIn(report).map(alarmLine),
+    replicationFaultsIn(report).map(alarmLine),
     labelled('cause', measurementsOf(host.causes)),
     labelled('note', host.gaps),
     etcdText(report),
@@ -145,8 +145,8 @@ function viewOf({ etcd }: StatusFacts): ClusterView | undefined {
   return etcd.kind === 'probed' ? etcd.view : undefined;
 }
 
-function sicknessIn({ etcd }: StatusFacts): Finding[] {
-  return etcd.kind === 'probed' ? sicknessOf(etcd.view) : [];
+function replicationFaultsIn({ etcd }: StatusFacts): Finding[] {
+  return etcd.kind === 'probed' ? replicationFaultsOf(etcd.view) : [];
 }
 
 function measurementsOf(findings: readonly Finding[]): string[] {

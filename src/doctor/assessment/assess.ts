@@ -7,7 +7,7 @@ import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupFacts } from '../backups/facts.ts';
 import { deferToCauses } from '../host/symptoms.ts';
-import { SICKNESS_CODES } from '../members/sickness.ts';
+import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { deferToSuccession } from '../members/succession.ts';
 import type { Finding } from '../types.ts';
 import { assessBackups } from './backups.ts';
@@ -47,7 +47,7 @@ export function endsProtection({ code }: Pick<Finding, 'code'>): boolean {
 /** Whether a restore would fail or lack data although the backups are intact. A finding explains why. */
 export function hasCaveat({ findings, backups }: Assessment): boolean {
   const limits = backups?.inventory?.limits?.map(({ code }) => code) ?? [];
-  const caveats = new Set<string>([...SICKNESS_CODES, ...limits, 'writes-left-behind']);
+  const caveats = new Set<string>([...REPLICATION_FAULT_CODES, ...limits, 'writes-left-behind']);
   // These limits leave the newest backup as it is.
   caveats.delete('backup-unproved');
   caveats.delete('backups-dropped');

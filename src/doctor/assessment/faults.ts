@@ -3,7 +3,7 @@ import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
-import { SICKNESS_CODES } from '../members/sickness.ts';
+import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import type { Finding } from '../types.ts';
 import { type Assessment, endsProtection } from './assess.ts';
 
@@ -15,7 +15,7 @@ export interface Fault {
   readonly otherwise: string;
 }
 
-const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...SICKNESS_CODES, 'backups-hidden', 'writes-left-behind']);
+const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...REPLICATION_FAULT_CODES, 'backups-hidden', 'writes-left-behind']);
 /** With a recent backup in another store, these only mean that one store is behind. */
 const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */

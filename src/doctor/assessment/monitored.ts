@@ -8,7 +8,7 @@ import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { failureText } from '../backups/facts.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
 import { CUT_OFF } from '../members/presence.ts';
-import { SICKNESS_CODES } from '../members/sickness.ts';
+import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { DISK_CODES, diskFindings } from '../quota/disk.ts';
 import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
@@ -27,7 +27,7 @@ const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
   ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
   ...Object.keys(DAEMON_FINDINGS),
   ...Object.keys(RECOVERY_FINDINGS),
-  ...SICKNESS_CODES,
+  ...REPLICATION_FAULT_CODES,
   ...Object.values(DISK_CODES),
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
@@ -45,7 +45,7 @@ const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
 ]);
 
 /** No restart causes these. */
-const CONFIRMED_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([...SICKNESS_CODES, 'foreign-member']);
+const CONFIRMED_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([...REPLICATION_FAULT_CODES, 'foreign-member']);
 
 export function monitoredFindings(
   { mode, maintenance, recording }: MonitoringFacts,

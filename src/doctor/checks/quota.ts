@@ -50,9 +50,9 @@ async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }
 const NO_CATALOG: Omit<Catalog, 'cluster'> = {
   backups: [],
   generations: [],
-  seams: [],
+  discontinuities: [],
   acceptances: [],
-  oddities: [],
+  anomalies: [],
   leftovers: [],
   unreachable: [],
 };

@@ -12,7 +12,7 @@ import type { StoredMember } from '../../mvcc/members.ts';
 import { findLocalConnection, type LocalConnection } from '../../platform/instances/connection.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { type Sighting, sightMembers } from '../../backup/succession/sightings.ts';
+import { type MemberResponse, probeAddresses } from '../../backup/succession/member-responses.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { isExcluded } from '../members/presence.ts';
@@ -20,7 +20,7 @@ import { findLostUrl, isHttp, probeOtherSigns, type Voter, votersInSettings, wit
 import type { Peer, Peers } from './types.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
-const SIGHTING_TIMEOUT_MS = 4_000;
+const VOTER_PROBE_TIMEOUT_MS = 4_000;
 const ANY_CONTENT = { push: () => undefined, end: () => true };
 
 type Tls = NonNullable<ClusterAccess['tls']>;
@@ -69,7 +69,7 @@ export async function probeOthers(
   const tls = await readPeerTls(effective);
   const { connection } = await findLocalConnection(instance);
   const isOwn = ({ id }: { readonly id: bigint }): boolean => hex(id) === identity?.memberId;
-  const [lostUrl, signs, responses, observations, sightings, inStores = []] = await Promise.all([
+  const [lostUrl, signs, responses, observations, memberResponses, inStores = []] = await Promise.all([
     findLostUrl(instance, known.find(isOwn)?.peerUrls ?? [], signal),
     Promise.all(voters.map((voter) => probeOtherSigns(instance, voter, tls, signal))),
     Promise.all(voters.map(({ peerUrls }) => probeHttp(peerUrls[0]!, tls ?? { insecureSkipVerify: true }, signal))),
@@ -78,8 +78,8 @@ export async function probeOthers(
       tls,
       { signal, timeoutMs: PROBE_TIMEOUT_MS },
     ),
-    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => sightVoters(instance, connection, voters, options, limited)).catch(() => []),
-    withTimeout(SIGHTING_TIMEOUT_MS, signal, (limited) => orAbort(readSuccessions?.(), limited)).catch(() => []),
+    withTimeout(VOTER_PROBE_TIMEOUT_MS, signal, (limited) => probeVoters(instance, connection, voters, options, limited)).catch(() => []),
+    withTimeout(VOTER_PROBE_TIMEOUT_MS, signal, (limited) => orAbort(readSuccessions?.(), limited)).catch(() => []),
   ]);
   const isOwnCluster = (clusterId: string): boolean => identity === undefined || clusterId === identity.clusterId;
   const others = voters.map(({ name, peerUrls: [url = ''] }, index): Peer => {
@@ -88,7 +88,7 @@ export async function probeOthers(
     const clusterId = observations.find((each) => each.url === url)?.clusterId;
     if (clusterId !== undefined && !isOwnCluster(hex(clusterId))) return { ...peer, state: 'foreign', detail: hex(clusterId) };
     const servesClients = listed.some(
-      ({ id, peerUrls }) => peerUrls.includes(url) && sightings.some(({ memberId }) => memberId === hex(id)),
+      ({ id, peerUrls }) => peerUrls.includes(url) && memberResponses.some(({ memberId }) => memberId === hex(id)),
     );
     if (!(response instanceof Error)) return withOtherSigns({ ...peer, state: PEER_STATES[response] }, signs[index]!, servesClients);
     // Without the member's certificate, a rejection is expected.
@@ -96,11 +96,12 @@ export async function probeOthers(
     return isExpected ? { ...peer, state: 'running' } : { ...peer, state: 'tls-failed', detail: reasonOf(response) };
   });
   const lists = observations.filter(({ voters: list }) => list !== undefined);
-  const hasLeader = ({ clusterId, status }: Sighting): boolean => isOwnCluster(clusterId) && status !== undefined && status.leader !== 0n;
-  const records = mergeSuccessions([...inStores, ...sightings.flatMap((each) => each.records ?? [])]);
+  const hasLeader = ({ clusterId, status }: MemberResponse): boolean =>
+    isOwnCluster(clusterId) && status !== undefined && status.leader !== 0n;
+  const records = mergeSuccessions([...inStores, ...memberResponses.flatMap((each) => each.records ?? [])]);
   const clusterId = identity && supersededBy(records, identity.clusterId);
   const host = records.findLast(({ successor }) => successor === clusterId)?.host;
-  const inQuorum = [...sightings.filter(hasLeader), ...(view === undefined ? [] : healthyOf(view))].flatMap(
+  const inQuorum = [...memberResponses.filter(hasLeader), ...(view === undefined ? [] : healthyOf(view))].flatMap(
     ({ endpoint }) => endpoint ?? [],
   );
   return {
@@ -108,7 +109,7 @@ export async function probeOthers(
     lostUrl,
     isExcluded: view?.members.some((member) => isOwn(member) && isExcluded(member)) === true,
     quorumAccess: inQuorum.length === 0 ? undefined : { endpoints: [...new Set(inQuorum)], tls: connection, user: options.user },
-    haveQuorum: view !== undefined && isOwnCluster(hex(view.clusterId)) ? view.quorum : sightings.some(hasLeader),
+    haveQuorum: view !== undefined && isOwnCluster(hex(view.clusterId)) ? view.quorum : memberResponses.some(hasLeader),
     knowMember: lists.length === 0 ? undefined : lists.some(({ started }) => started.some((url) => effective.peerUrls.includes(url))),
     successor: clusterId === undefined || host === undefined ? undefined : { clusterId, host },
   };
@@ -130,7 +131,7 @@ async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> 
   }
 }
 
-async function sightVoters(
+async function probeVoters(
   instance: EtcdInstance,
   connection: LocalConnection | undefined,
   voters: readonly Voter[],
@@ -146,7 +147,7 @@ async function sightVoters(
   const urls = voters.flatMap(({ clientUrls, peerUrls }) => (clientUrls.length > 0 ? clientUrls : guess(peerUrls[0]!)));
   const timeouts = { requestTimeoutMs: PROBE_TIMEOUT_MS, dialTimeoutMs: PROBE_TIMEOUT_MS, streamIdleTimeoutMs: PROBE_TIMEOUT_MS };
   const tls = { ...files, insecureSkipVerify: false };
-  return sightMembers({ name: '', endpoints: [...endpoints, ...own], tls, discover: false, ...timeouts }, urls, { keyPrefix, signal });
+  return probeAddresses({ name: '', endpoints: [...endpoints, ...own], tls, discover: false, ...timeouts }, urls, { keyPrefix, signal });
 }
 
 /** OpenSSL puts addresses and source files around its reason. */

@@ -6,7 +6,7 @@ import { clocks, lags, quotas, versions } from './differences.ts';
 import { nearLimits } from './file-limit.ts';
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import type { Condition, MembersObservation } from './types.ts';
-import { sickness } from './sickness.ts';
+import { replicationConditions } from './replication.ts';
 
 /**
  * For `status` and other callers that have only a view.
@@ -29,7 +29,12 @@ export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObserv
     samples: new Map(),
     ...part,
   };
-  const urgent = [...corruption(observation), ...sickness(observation), ...strayConditions(observation), ...absences(observation)];
+  const urgent = [
+    ...corruption(observation),
+    ...replicationConditions(observation),
+    ...strayConditions(observation),
+    ...absences(observation),
+  ];
   // Without quorum, the membership cannot be changed and no member keeps up.
   return view.quorum
     ? [

@@ -22,7 +22,7 @@ import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { readTlsFile } from '../../platform/start/tls-files.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
-import type { Sighting } from '../../backup/succession/sightings.ts';
+import type { MemberResponse } from '../../backup/succession/member-responses.ts';
 import { command } from '../../util/quote.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
@@ -188,7 +188,7 @@ export interface HostCheck {
   /** The size of the new database, if it is known already. */
   readonly databaseBytes?: number | undefined;
   /** For a repair: the members that respond. */
-  readonly sightings?: readonly Sighting[] | undefined;
+  readonly memberResponses?: readonly MemberResponse[] | undefined;
   /** The recovery may have moved the old data, and written the new data. */
   readonly isResumed?: boolean;
 }
@@ -204,7 +204,7 @@ const API_SERVER_CERTIFICATES = ['apiserver', 'apiserver-etcd-client'].map((name
  */
 export async function checkHost(
   member: LocalMember,
-  { joins, databaseBytes = 0, sightings = [], isResumed = false }: HostCheck,
+  { joins, databaseBytes = 0, memberResponses = [], isResumed = false }: HostCheck,
   { cluster, signal, now, progress }: Pick<RecoverContext, 'cluster' | 'signal' | 'now' | 'progress'>,
 ): Promise<string[]> {
   const service = serviceOf(member);
@@ -231,7 +231,7 @@ export async function checkHost(
       : `${fixes}. If etcd is down for this reason, it may need no recovery: \`etcd-warden doctor\` shows that`;
     throw new WardenError(first.code === 'disk-full' && !joins ? 'disk-full' : 'refused', first.message, { hint });
   }
-  await refuseOlderBinary(member, sightings, signal);
+  await refuseOlderBinary(member, memberResponses, signal);
   // A member that joins is reached at its advertised address, like the one that it joins.
   await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
   const manifests = await Promise.all(pods.map(async (pod) => (await readText((await locateManifest(pod)) ?? '')) ?? ''));
@@ -239,8 +239,8 @@ export async function checkHost(
   return [...found.map(({ message, hint }) => `${message}: ${hint}`), ...unchecked];
 }
 
-async function refuseOlderBinary(member: LocalMember, sightings: readonly Sighting[], signal: AbortSignal): Promise<void> {
-  const others = sightings.filter(({ endpoint }) => ![member.localUrl, member.clientUrl].includes(endpoint));
+async function refuseOlderBinary(member: LocalMember, memberResponses: readonly MemberResponse[], signal: AbortSignal): Promise<void> {
+  const others = memberResponses.filter(({ endpoint }) => ![member.localUrl, member.clientUrl].includes(endpoint));
   const reporting = others.flatMap(({ status }) => (status === undefined ? [] : [{ status }]));
   if (reporting.length === 0) return;
   const obstacle = await findOlderBinary(serviceOf(member), reporting, signal);

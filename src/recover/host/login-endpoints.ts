@@ -4,7 +4,7 @@ import { isHttp, votersInSettings } from '../../doctor/host/addresses.ts';
 import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { isServing } from '../../platform/service/start.ts';
-import { sightMembers } from '../../backup/succession/sightings.ts';
+import { probeAddresses } from '../../backup/succession/member-responses.ts';
 import { withHostOf } from './local-member.ts';
 
 /**
@@ -18,9 +18,9 @@ export async function withLoginEndpoints(cluster: ClusterConfig, instance: EtcdI
   const peers = votersInSettings(instance).filter(({ name }) => name !== instance.effective.name);
   const urls = peers.flatMap(({ peerUrls }) => peerUrls.filter((url) => isHttp(url))).map((url) => withHostOf(url, localUrl));
   const anonymous = withoutLogin(accessOf(cluster));
-  const sightings = await sightMembers(anonymous, urls, { keyPrefix: cluster.keyPrefix, signal });
+  const memberResponses = await probeAddresses(anonymous, urls, { keyPrefix: cluster.keyPrefix, signal });
   // A member without data has no cluster ID. Then the hosts must agree on one.
-  const clusterId = instance.identity?.clusterId ?? sightings[0]?.clusterId;
-  if (sightings.some((each) => each.clusterId !== clusterId)) return cluster;
-  return { ...cluster, endpoints: [...cluster.endpoints, ...sightings.map(({ endpoint }) => endpoint)] };
+  const clusterId = instance.identity?.clusterId ?? memberResponses[0]?.clusterId;
+  if (memberResponses.some((each) => each.clusterId !== clusterId)) return cluster;
+  return { ...cluster, endpoints: [...cluster.endpoints, ...memberResponses.map(({ endpoint }) => endpoint)] };
 }

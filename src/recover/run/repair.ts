@@ -17,9 +17,9 @@ export async function prepareRepair({
   readings,
 }: HostRun): Promise<Replacement & { readonly warnings: readonly string[] }> {
   const { request, task } = gathered(readings, 'replacement');
-  const { quorum, sightings } = gathered(readings, 'situation');
+  const { quorum, memberResponses } = gathered(readings, 'situation');
   const sizes = (quorum?.view.members ?? []).map(({ status }) => status?.dbSize ?? 0);
-  const warnings = await checkHost(member, { joins: true, databaseBytes: Math.max(0, ...sizes), sightings }, context).catch(
+  const warnings = await checkHost(member, { joins: true, databaseBytes: Math.max(0, ...sizes), memberResponses }, context).catch(
     async (error: unknown) => {
       await task.close();
       throw error;

@@ -62,7 +62,7 @@ export async function withGenerationToAccept(catalog: Catalog, context: JobConte
 }
 
 export function areBackupsAccepted(catalog: Catalog): boolean {
-  return newestGenerationOf(catalog).accepted && catalog.seams.every(({ accepted }) => accepted);
+  return newestGenerationOf(catalog).accepted && catalog.discontinuities.every(({ accepted }) => accepted);
 }
 
 export async function planAcceptance(request: AcceptanceRequest, context: JobContext): Promise<AcceptancePlan> {
@@ -125,7 +125,7 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
   const { lineage, clusterId } = newestGenerationOf(catalog);
   const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === lineage);
   if (newest === undefined) throw noBackupError(catalog);
-  const uncertainIds = catalog.seams.filter(({ accepted }) => !accepted).map(({ id }) => id);
+  const uncertainIds = catalog.discontinuities.filter(({ accepted }) => !accepted).map(({ id }) => id);
   // A running cluster has far more records to compare than a manifest.
   const loss =
     probe.kind === 'running' && uncertainIds.length === 0

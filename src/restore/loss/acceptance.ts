@@ -55,13 +55,13 @@ export async function readGenerationLoss(stored: StoredData, newest: Backup, sig
   const { catalog } = stored;
   const earlier = openBackupsOf(catalog).filter(({ manifest }) => manifest.lineage !== newest.manifest.lineage);
   const readBackup = (backup: Backup): Promise<DataCopy> => readStoredCopy(stored, backup, BigInt(backup.manifest.revision), signal);
-  const beforeSeams = await Promise.all(backupsBeforeSeams(catalog).map(readBackup));
-  return readAccount(await readBackup(newest), [...(await readStoredCopies(stored, earlier, signal)), ...beforeSeams], signal);
+  const beforeDiscontinuities = await Promise.all(backupsBeforeDiscontinuities(catalog).map(readBackup));
+  return readAccount(await readBackup(newest), [...(await readStoredCopies(stored, earlier, signal)), ...beforeDiscontinuities], signal);
 }
 
-/** At a seam, it is unknown whether a backup continues the one before it. */
-function backupsBeforeSeams({ seams, backups }: Catalog): Backup[] {
-  const open = seams.filter(({ accepted }) => !accepted);
+/** At a discontinuity, it is unknown whether a backup continues the one before it. */
+function backupsBeforeDiscontinuities({ discontinuities, backups }: Catalog): Backup[] {
+  const open = discontinuities.filter(({ accepted }) => !accepted);
   const before = open.flatMap(
     ({ lineage, asOfMs }) =>
       backups.findLast((each) => holdsHistory(each) && each.manifest.lineage === lineage && each.asOfMs < asOfMs) ?? [],

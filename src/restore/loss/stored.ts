@@ -62,11 +62,13 @@ export function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): 
   return ends.reduce((most, last) => (last > most ? last : most), BigInt(manifest.revision));
 }
 
-/** Within a lineage, each backup was compared with the one before it, except at a seam. */
-function branchOf(backup: Backup, { seams }: Catalog): string {
+/** Within a lineage, each backup was compared with the one before it, except at a discontinuity. */
+function branchOf(backup: Backup, { discontinuities }: Catalog): string {
   if (isImported(backup)) return backup.id;
   const { lineage } = backup.manifest;
-  return seams.findLast((seam) => seam.lineage === lineage && seam.asOfMs <= backup.asOfMs)?.id ?? lineage;
+  return (
+    discontinuities.findLast((discontinuity) => discontinuity.lineage === lineage && discontinuity.asOfMs <= backup.asOfMs)?.id ?? lineage
+  );
 }
 
 /** @returns nothing unless a readable segment ends at this revision */

@@ -29,8 +29,8 @@ function changeLogNotes({ backup, laterPoint }: Choice): string[] {
   return [`the change log continues ${backup.id} up to revision ${laterPoint}: to include it, add --revision ${laterPoint}`];
 }
 
-function unreadableNotes({ backups, oddities }: Catalog, { backup }: Choice): string[] {
-  const unreadable = oddities.filter(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest');
+function unreadableNotes({ backups, anomalies }: Catalog, { backup }: Choice): string[] {
+  const unreadable = anomalies.filter(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest');
   const ids = unreadable.flatMap(({ key }) => idOfManifest(key) ?? []);
   const newest = ids
     .filter((id) => timeOfId(id)! > backup.timeMs && backups.every((each) => each.id !== id))

@@ -68,7 +68,7 @@ describe('kill -9', () => {
     await sweepUntilClean();
     const listed = await expectCompleteOrNothing('after the sweep');
     expect(listed.backups.at(-1)).toMatchObject({ id: next.id, state: 'complete' });
-    expect(listed.oddities).toEqual([]);
+    expect(listed.anomalies).toEqual([]);
     expect(readdirSync(join(subject.disk, '.tmp'))).toEqual([]);
     expect(await countUploads()).toBe(0);
   });
@@ -86,7 +86,7 @@ describe('kill -9', () => {
     await sweepUntilClean();
     const listed = await expectNothingDamaged();
     expect(listed.backups.map((backup) => backup.id)).toEqual([second.id]);
-    expect(listed.oddities).toEqual([]);
+    expect(listed.anomalies).toEqual([]);
   });
 });
 

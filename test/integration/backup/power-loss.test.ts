@@ -188,7 +188,7 @@ async function inspectState(state: DiskState, directory: string, name: string): 
   const catalog = await readCatalog([store], 'main', { signal });
   const problems = [
     ...catalog.unreachable.map(({ error }) => `the store cannot be listed: ${error.message}`),
-    ...catalog.oddities
+    ...catalog.anomalies
       .filter(({ kind }) => kind !== 'data-without-manifest')
       .map(({ key, kind, detail }) => `${key} cannot be read: ${kind}: ${detail}`),
   ];

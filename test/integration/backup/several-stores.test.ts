@@ -399,7 +399,7 @@ describe('the object in the bucket differs from what was written', () => {
     writeFileSync(onS3(name.replace(id, foreignId)), body);
     const catalog = await readStores(instance);
     expect(states(catalog)).toEqual([[id, 'complete']]);
-    expect(catalog.oddities).toMatchObject([{ store: 's3', kind: 'manifest-of-another-cluster' }]);
+    expect(catalog.anomalies).toMatchObject([{ store: 's3', kind: 'manifest-of-another-cluster' }]);
     await prune(instance);
     await runJob({ kind: 'sweep', request: { cluster: 'main' } }, instance.context({ now: () => new Date(Date.now() + 60_000) }));
     expect(objects(onS3())).toContain(name.replace(id, foreignId));

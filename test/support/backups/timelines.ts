@@ -24,7 +24,7 @@ export function catalogWith(seeds: readonly Seeded[]): Catalog {
     const { id, cluster } = manifest;
     return { id, cluster, timeMs, asOfMs: timeMs, manifest, copies: [copy], state: 'complete', unasked: [], drills: [], ...unset };
   });
-  const rest = { seams: [], acceptances: [], oddities: [], leftovers: [], unreachable: [] };
+  const rest = { discontinuities: [], acceptances: [], anomalies: [], leftovers: [], unreachable: [] };
   return { cluster: 'prod', backups, generations: generationsOf(backups, []), ...rest };
 }
 

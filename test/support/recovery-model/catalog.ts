@@ -43,7 +43,16 @@ export class ModelCatalog<Data extends Stored> {
     const acceptances = Array.from(new Set(stored.filter(isAccepted).map(lineageOf)), (lineage) => sampleAcceptance({ lineage }));
     const backups = withEmptiedMarked(listed, confirmedLineages(listed, acceptances));
     const generations = generationsOf(backups, acceptances);
-    this.#catalog = { cluster: 'prod', backups, generations, acceptances, seams: [], oddities: [], leftovers: [], unreachable: [] };
+    this.#catalog = {
+      cluster: 'prod',
+      backups,
+      generations,
+      acceptances,
+      discontinuities: [],
+      anomalies: [],
+      leftovers: [],
+      unreachable: [],
+    };
   }
 
   /** The backup that guards compare with. */

@@ -93,7 +93,7 @@ async function verifyBackups(
     const changes = isSingleBackup ? [] : await verifyChangeLog(stores, catalog, request, context);
     const withBases = [...lines, ...changes.flatMap(({ bases }) => bases)];
     const unreachable = catalog.unreachable.map(({ store, error }) => ({ store, message: error.message }));
-    const unsigned = catalog.oddities.filter(
+    const unsigned = catalog.anomalies.filter(
       ({ kind, key, store }) => kind === 'not-signed' && lines.some((line) => line.store === store && line.id === idOfManifest(key)),
     );
     const notes = [
@@ -145,13 +145,13 @@ function unusableManifestsOn(
   reference: string | undefined,
   all: boolean,
 ): Anomaly[] {
-  const { backups, oddities } = catalog;
+  const { backups, anomalies } = catalog;
   const isWanted = (id: string): boolean => {
     if (all) return true;
     if (reference === undefined || reference === 'latest') return checked.every((backup) => backup.id < id);
     return id.startsWith(reference);
   };
-  return oddities.filter(({ store, key, kind }) => {
+  return anomalies.filter(({ store, key, kind }) => {
     const id = idOfManifest(key);
     if (store !== name || id === undefined || !isWanted(id)) return false;
     if (all && isArchivedOn(catalog, name, id)) return false;

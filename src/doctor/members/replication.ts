@@ -6,14 +6,14 @@ import type { Finding } from '../types.ts';
 import type { Condition, MembersObservation } from './types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 
-export const SICKNESS_CODES = ['members-diverged', 'writes-time-out'] as const;
+export const REPLICATION_FAULT_CODES = ['members-diverged', 'writes-time-out'] as const;
 
 /** A probe confirms both findings before it reports them, so they need no grace period. */
-export function sickness({ view, samples }: MembersObservation): Condition[] {
-  return sicknessOf(view, samples).map((finding) => ({ key: finding.code, graceMs: 0, finding }));
+export function replicationConditions({ view, samples }: MembersObservation): Condition[] {
+  return replicationFaultsOf(view, samples).map((finding) => ({ key: finding.code, graceMs: 0, finding }));
 }
 
-export function sicknessOf(view: ClusterView, samples: MembersObservation['samples'] = new Map()): Finding[] {
+export function replicationFaultsOf(view: ClusterView, samples: MembersObservation['samples'] = new Map()): Finding[] {
   const { divergence } = view;
   const diverged: Finding[] = divergence === undefined ? [] : [{ code: 'members-diverged', measured: divergenceText(divergence) }];
   return [...diverged, ...writeFailures({ view, samples })];

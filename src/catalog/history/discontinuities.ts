@@ -1,18 +1,18 @@
 /**
- * A *seam* is a backup whose history may differ from that of earlier backups in its lineage, because none of their
- * records was left to compare. Retention keeps the newest verified backup before a seam until an operator accepts the
- * seam.
+ * A *discontinuity* is a backup whose history may differ from that of earlier backups in its lineage, because none of their
+ * records was left to compare. Retention keeps the newest verified backup before a discontinuity until an operator accepts the
+ * discontinuity.
  */
 import type { Acceptance } from '../../format/types.ts';
 import { compareManifests } from './fingerprints.ts';
-import type { Backup, Generation, Seam } from '../types.ts';
+import type { Backup, Generation, Discontinuity } from '../types.ts';
 
 /** @param backups oldest first */
-export function seamsOf(
+export function discontinuitiesOf(
   backups: readonly Pick<Backup, 'id' | 'asOfMs' | 'manifest'>[],
   generations: readonly Generation[],
   acceptances: readonly Acceptance[],
-): Seam[] {
+): Discontinuity[] {
   const position = new Map(generations.map(({ lineage }, index) => [lineage, index]));
   const accepted = acceptances.filter(({ kind }) => kind === 'accept');
   return backups

@@ -9,7 +9,7 @@ import type { Catalog } from '../types.ts';
 const read = (store: MemoryStore): Promise<Catalog> => readCatalog([store], 'prod', { signal: new AbortController().signal });
 const history = (relation: HistoryRelation, ...records: string[]) => ({ relation, raftIndex: '50', records });
 
-describe('a seam', () => {
+describe('a discontinuity', () => {
   const seeded = (): { store: MemoryStore; ids: string[] } => {
     const store = memoryStore('local');
     const backups: ManifestFields[] = [
@@ -22,20 +22,20 @@ describe('a seam', () => {
 
   test('is accepted with its backup or a later one', async () => {
     const { store, ids } = seeded();
-    expect((await read(store)).seams).toMatchObject([{ id: ids[1], lineage: LINEAGE_ONE, accepted: false }]);
+    expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], lineage: LINEAGE_ONE, accepted: false }]);
     seedAcceptance([store], { lineage: LINEAGE_ONE, backup: ids[0]! });
-    expect((await read(store)).seams).toMatchObject([{ accepted: false }]);
+    expect((await read(store)).discontinuities).toMatchObject([{ accepted: false }]);
     seedAcceptance([store], { lineage: LINEAGE_ONE, backup: ids[2]! });
-    expect((await read(store)).seams).toMatchObject([{ accepted: true }]);
+    expect((await read(store)).discontinuities).toMatchObject([{ accepted: true }]);
   });
 
   test('is accepted with a later generation, but not by a restore', async () => {
     const { store, ids } = seeded();
     seedBackup([store], { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'b' });
     seedAcceptance([store], { kind: 'restore', lineage: LINEAGE_ONE, clusterId: 'b', time: '2026-11-22T11:30:00.000Z' });
-    expect((await read(store)).seams).toMatchObject([{ id: ids[1], accepted: false }]);
+    expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], accepted: false }]);
     seedAcceptance([store], { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'b' });
-    expect((await read(store)).seams).toMatchObject([{ id: ids[1], accepted: true }]);
+    expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], accepted: true }]);
   });
 });
 

@@ -12,7 +12,7 @@ import type { Succession } from '../../format/succession.ts';
 import { type KeyOptions, readSuccession, type ServedSuccessions } from './in-etcd.ts';
 
 /** A member that responds. IDs are in hex. */
-export interface Sighting {
+export interface MemberResponse {
   readonly endpoint: string;
   readonly clusterId: string;
   readonly memberId: string;
@@ -27,7 +27,7 @@ const CONTACT_TIMEOUT_MS = 2_000;
 /** For a member that has responded. A missing response would turn a clear case into a contested one. */
 export const RESPONSE_TIMEOUT_MS = 10_000;
 
-export interface SightOptions extends KeyOptions {
+export interface AddressProbeOptions extends KeyOptions {
   /** How long to wait for the first response of an address. The default suits a command. */
   readonly contactMs?: number | undefined;
   /** Addresses that have just responded. They are no lost hosts, so a slow response is awaited. */
@@ -35,11 +35,15 @@ export interface SightOptions extends KeyOptions {
 }
 
 /** Omits addresses that do not respond, or must not be dialed. */
-export async function sightMembers(access: ClusterAccess, urls: readonly string[], options: SightOptions): Promise<Sighting[]> {
+export async function probeAddresses(
+  access: ClusterAccess,
+  urls: readonly string[],
+  options: AddressProbeOptions,
+): Promise<MemberResponse[]> {
   const endpoints = [...new Set(urls.flatMap((url) => dialable(access, url) ?? []))];
-  const sightings = await Promise.all(endpoints.map((endpoint) => sight(access, endpoint, options)));
+  const memberResponses = await Promise.all(endpoints.map((endpoint) => probeAddress(access, endpoint, options)));
   options.signal.throwIfAborted();
-  return sightings.filter((each) => each !== undefined);
+  return memberResponses.filter((each) => each !== undefined);
 }
 
 /** Returns the address in its normal form, or undefined if it must not be dialed. */
@@ -53,7 +57,7 @@ export function dialable(access: ClusterAccess, url: string): string | undefined
   }
 }
 
-async function sight(access: ClusterAccess, endpoint: string, options: SightOptions): Promise<Sighting | undefined> {
+async function probeAddress(access: ClusterAccess, endpoint: string, options: AddressProbeOptions): Promise<MemberResponse | undefined> {
   const { keyPrefix, signal, contactMs = CONTACT_TIMEOUT_MS } = options;
   const limited = (ms = RESPONSE_TIMEOUT_MS): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
   // A token of this cluster is not valid in another, so the first calls go without one.
