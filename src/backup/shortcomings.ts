@@ -1,4 +1,5 @@
 /** Explains why a backup or a prune that has finished does not count as a success. */
+import { plural } from '../util/plural.ts';
 import type { BackupResult } from './backup.ts';
 import type { PruneResult } from './cleanup/prune.ts';
 
@@ -22,7 +23,7 @@ export function failedRemovalsOf({ lines, changes = [] }: Pick<PruneResult, 'lin
     Map.groupBy(failedLines, ({ store }) => store),
     ([store, own]) => {
       const { id, detail = 'unknown reason' } = own[0]!;
-      const which = own.length === 1 ? `${id} was` : `${id} and ${own.length - 1} more were`;
+      const which = plural(own.length, `${id} was`, `${id} and ${own.length - 1} more were`);
       return `backup ${which} not removed from store ${store}: ${detail}`;
     },
   );

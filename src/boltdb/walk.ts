@@ -2,6 +2,7 @@
  * Checks every page of a tree in key order: its position, its kind, its keys, and that only one page refers to it. A
  * visitor that has already checked the leaves in file order can skip them, so that only branches are read.
  */
+import { plural } from '../util/plural.ts';
 import { bucketTree, displayName } from './bucket-header.ts';
 import { Damage, damaged, describeLocation } from './errors.ts';
 import {
@@ -83,7 +84,7 @@ export async function* findTreeDamage(tree: Tree, visitor: TreeVisitor, options:
   function reportCleared(page: Page): void {
     const cleared = clearedElements(page);
     if (cleared === 0) return;
-    const reason = `it lacks its last ${cleared === 1 ? 'element' : `${cleared} elements`}, as after \`bbolt surgery clear-page-elements\``;
+    const reason = `it lacks its last ${plural(cleared, 'element', `${cleared} elements`)}, as after \`bbolt surgery clear-page-elements\``;
     // Surgery cannot reach an inline page, and without a bucket etcd would start without its users or its keys.
     if (visitor.onCleared === undefined || page.inline || page.path.length === 0) throw damaged(page, reason);
     visitor.onCleared(`${describeLocation(page)} was repaired, and data may be missing: ${reason}`);

@@ -7,6 +7,7 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { withStores } from '../store/stores.ts';
 import { acceptSize } from '../backup/succession/voters.ts';
+import { count } from '../util/plural.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
@@ -27,7 +28,7 @@ export async function acceptVoters({ context }: Invocation, settings: ClusterCon
   const clusterId = hex(view.clusterId);
   return {
     json: { cluster: settings.name, lineage: null, clusterId, accepted: true, voters, stores: [] },
-    text: `cluster ${clusterId} is accepted with ${voters} ${voters === 1 ? 'voter' : 'voters'}`,
+    text: `cluster ${clusterId} is accepted with ${count(voters, 'voter')}`,
   };
 }
 

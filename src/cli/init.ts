@@ -6,12 +6,13 @@ import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
+import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { backupText, exitCodeOf } from './commands/backups/backup.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
-import { count, indented, labelled, render, verbatim, type Text } from './output/text.ts';
+import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
 
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;

@@ -3,6 +3,7 @@
  * written, and what the table in docs/formats.md lists.
  */
 import { WardenError } from '../errors.ts';
+import { plural } from '../util/plural.ts';
 import { MAX_FINGERPRINTS } from './fingerprint.ts';
 import { timeOfId } from './ids.ts';
 import { manifestKey } from './object-keys.ts';
@@ -266,6 +267,6 @@ function sanitizeStrings(value: unknown): unknown {
 function truncateWarnings(warnings: Manifest['warnings'], count: number): Manifest['warnings'] {
   const left = warnings.length - count;
   if (left <= 0) return warnings;
-  const message = `the log of this backup has ${left} more ${left === 1 ? 'warning' : 'warnings'}`;
+  const message = `the log of this backup has ${left} more ${plural(left, 'warning')}`;
   return [...warnings.slice(0, count), { code: 'more-warnings', message }];
 }

@@ -8,6 +8,7 @@ import { hex } from '../etcd/ids.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/cluster/cluster-view.ts';
+import { count } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
 import { corruptGate, downGate, quorumAfterGate, quorumGate, inProgressGates, reachGates } from './quorum-gates.ts';
 import { chooseJoinRole } from './join-role.ts';
@@ -161,7 +162,7 @@ function promoteGates(view: ClusterView, member: Member): MemberGate[] {
     gate(
       'not-caught-up',
       lag <= MAX_LAG && !leaderless ? 'passed' : 'refused',
-      leaderless ? `${label} has no leader` : `${label} is ${lag} raft ${lag === 1n ? 'entry' : 'entries'} behind`,
+      leaderless ? `${label} has no leader` : `${label} is ${count(lag, 'raft entry', 'raft entries')} behind`,
       { ...about, hint: 'wait until it has caught up; `etcd-warden member list` shows its progress' },
     ),
     ...(hazard === undefined ? [] : [gate('version-hazard', 'warned', hazard)]),

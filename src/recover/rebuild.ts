@@ -14,6 +14,7 @@ import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare/prepare.ts';
+import { count } from '../util/plural.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
 import { rebuildOrder } from './decide/order.ts';
@@ -149,7 +150,7 @@ export async function buildMember(
   const { revision, keyCount } = record;
   const kept = await listOldData(journal);
   const notes = [
-    `built cluster ${journal.successor} at revision ${revision}, with ${keyCount} ${keyCount === 1 ? 'key' : 'keys'}`,
+    `built cluster ${journal.successor} at revision ${revision}, with ${count(keyCount, 'key')}`,
     ...(kept.length === 0 ? [] : [`the old data is in ${kept.join(' and ')}`]),
     ...warnings.map((warning) => ({ warning })),
   ];

@@ -7,6 +7,7 @@ import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
 import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
+import { plural } from '../util/plural.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
@@ -83,7 +84,7 @@ export async function waitForOthers(
       throw new WardenError('timeout', `${names} did not stop within ${formatDurationShort(context.waitMs)}`, {
         hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
-    context.progress({ step: 'stop-others', message: `waiting until ${names} ${awaited.length === 1 ? 'has' : 'have'} stopped` });
+    context.progress({ step: 'stop-others', message: `waiting until ${names} ${plural(awaited.length, 'has', 'have')} stopped` });
     await wait(POLL_MS, context.signal);
   }
 }

@@ -6,6 +6,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
+import { plural } from '../util/plural.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { recordedIn } from './decide/progress.ts';
 import type { RebuildJournal } from './journal.ts';
@@ -85,7 +86,7 @@ export async function countWrites(
 export function writtenOmissionsOf(keys: WrittenKeys | undefined): Omission[] {
   if (keys === undefined || keys.written + keys.deleted === 0) return [];
   const { written, deleted, examples } = keys;
-  const counts = `clients have written ${written} ${written === 1 ? 'key' : 'keys'} and deleted ${deleted} in the new cluster`;
+  const counts = `clients have written ${written} ${plural(written, 'key')} and deleted ${deleted} in the new cluster`;
   const more = written > examples.length ? ` (${written - examples.length} more)` : '';
   return [{ certainty: 'lost', message: written === 0 ? counts : `${counts}: ${examples.join(', ')}${more}` }];
 }

@@ -1,6 +1,7 @@
 /** Turns what a verification has read of one store's change log into its result. Pure. */
 import type { RevisionRange, Segment } from '../changes/segments/segments.ts';
 import type { ErrorCode } from '../errors.ts';
+import { plural } from '../util/plural.ts';
 import type { VerifyLine } from './verify.ts';
 import { hasIntactBytes, type SegmentVerdict } from './verify-segment.ts';
 
@@ -109,5 +110,5 @@ function limitsOf({ checked, hasIdentities }: ChangeLogFacts): Problem[] {
 }
 
 function segmentCount(count: number): string {
-  return count === 1 ? '1 segment is' : `${count} segments are`;
+  return plural(count, '1 segment is', `${count} segments are`);
 }

@@ -6,6 +6,7 @@ import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import { plural } from '../../util/plural.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
 import { selectFiles } from './selection.ts';
@@ -87,7 +88,7 @@ export class BackupFiles {
     for (const { path, reason, kind } of unread.slice(0, MAX_WARNINGS))
       this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored'}: ${reason}`);
     const rest = unread.slice(MAX_WARNINGS);
-    const moreFiles = rest.length === 1 ? '1 more file is' : `${rest.length} more files are`;
+    const moreFiles = plural(rest.length, '1 more file is', `${rest.length} more files are`);
     if (rest.length > 0) this.#warn('file-unread', `${moreFiles} not stored or may be inconsistent; see the log`);
     const { logger } = this.#context;
     for (const { path, reason } of rest.slice(0, MAX_LOGGED_FILES))

@@ -5,6 +5,7 @@ import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { longestKeptMs, policyOn } from '../../retention/stores.ts';
+import { plural } from '../../util/plural.ts';
 import type { BackupLimit } from './limits.ts';
 
 export interface KeptKeys {
@@ -102,11 +103,11 @@ function plainNameOf({ places: _places, ...key }: NeededKey): string {
 /** @param backups oldest first */
 function describeNeed(backups: readonly Backup[], policy: RetentionConfig, intervalMs: number): string {
   const last = backups.at(-1)!;
-  const subject = backups.length === 1 ? `backup ${last.id} needs` : `${backups.length} backups up to ${last.id} need`;
+  const subject = plural(backups.length, `backup ${last.id} needs`, `${backups.length} backups up to ${last.id} need`);
   const held = backups.find((backup) => backup.held !== undefined);
   if (held !== undefined) return `${subject} as long as ${held.id} is held`;
   const policies = backups.flatMap(({ copies }) => copies.map(({ store }) => policyOn(policy, store)));
   const end = new Date(last.timeMs + Math.max(...[...new Set(policies)].map((each) => longestKeptMs(each, intervalMs))));
-  if (Number.isNaN(end.getTime())) return `${subject} as long as ${backups.length === 1 ? 'it is' : 'they are'} kept`;
-  return `${subject} until retention removes ${backups.length === 1 ? 'it' : 'them'}, by about ${end.toISOString().split('T')[0]}`;
+  if (Number.isNaN(end.getTime())) return `${subject} as long as ${plural(backups.length, 'it is', 'they are')} kept`;
+  return `${subject} until retention removes ${plural(backups.length, 'it', 'them')}, by about ${end.toISOString().split('T')[0]}`;
 }

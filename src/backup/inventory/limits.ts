@@ -3,6 +3,7 @@ import { hasLapse, isEncrypted, type Lapse, LAPSES } from '../../catalog/safegua
 import { type Backup, isImported, isProved } from '../../catalog/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newerSchema, type Versioned } from '../../mvcc/schema.ts';
+import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 
 export interface BackupLimit {
@@ -62,7 +63,7 @@ function lapseLimits(backups: readonly Backup[], newest: Backup): BackupLimit[] 
   const exposed = isEncrypted(newest) ? backups.filter((backup) => hasLapse(backup, 'encryption-stopped')) : [];
   const last = exposed.at(-1)?.id;
   if (last === undefined) return limits;
-  const which = exposed.length === 1 ? `backup ${last} is` : `${exposed.length} backups up to ${last} are`;
+  const which = plural(exposed.length, `backup ${last} is`, `${exposed.length} backups up to ${last} are`);
   return [...limits, { code: 'encryption-stopped', message: `encryption has resumed, but ${which} still stored in plain text` }];
 }
 

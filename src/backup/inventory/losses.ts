@@ -12,6 +12,7 @@ import { coverage, type RevisionRange } from '../../changes/segments/segments.ts
 import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
+import { plural } from '../../util/plural.ts';
 import { baseBackupsOf } from './change-log.ts';
 
 interface ListedBackup {
@@ -87,7 +88,7 @@ function lossOfBackups(before: StoreContents, catalog: Catalog, policy: ClusterP
   const newest = lost.at(-1);
   if (newest === undefined) return undefined;
   const replaceable = new Set(catalog.backups.filter(isReplaceable).map(({ id }) => id));
-  const which = lost.length === 1 ? `backup ${newest}` : `${lost.length} backups, of which the newest is ${newest}`;
+  const which = plural(lost.length, `backup ${newest}`, `${lost.length} backups, of which the newest is ${newest}`);
   return {
     store,
     kind: 'backups',

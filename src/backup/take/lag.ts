@@ -2,6 +2,7 @@
 import type { Backup } from '../../catalog/types.ts';
 import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
 import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { count } from '../../util/plural.ts';
 
 export interface LagInput {
   /** The revision of the member's snapshot. */
@@ -25,10 +26,8 @@ export function lagWarning({ revision, status, view, parent, recorded }: LagInpu
   ].reduce((a, b) => (b.revision > a.revision ? b : a));
   const behind = known.revision - revision;
   const reasons = [
-    ...(behind > 0n
-      ? [`at least ${behind} ${behind === 1n ? 'revision' : 'revisions'}, because ${known.what} revision ${known.revision}`]
-      : []),
-    ...(unapplied > 0n ? [`${unapplied} raft log ${unapplied === 1n ? 'entry' : 'entries'} that the member had not applied`] : []),
+    ...(behind > 0n ? [`at least ${count(behind, 'revision')}, because ${known.what} revision ${known.revision}`] : []),
+    ...(unapplied > 0n ? [`${count(unapplied, 'raft log entry', 'raft log entries')} that the member had not applied`] : []),
     ...(status.leader === 0n ? ['all writes since the member lost its leader'] : []),
   ];
   const lacks = reasons.length === 0 ? 'the most recent writes' : reasons.join('; ');

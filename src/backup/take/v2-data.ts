@@ -2,6 +2,7 @@
 import { probeV2Api } from '../../etcd/client/v2-api.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { count } from '../../util/plural.ts';
 
 /**
  * Queries all members, because each has its own `--enable-v2` flag. Never rejects.
@@ -15,5 +16,5 @@ export async function findV2Data(access: ClusterAccess, view: ClusterView, signa
   const { entries } = api;
   return entries === undefined
     ? 'the v2 API is enabled and its keys cannot be listed; the backup contains no data of the v2 store'
-    : `the v2 store has ${entries} top-level ${entries === 1 ? 'entry' : 'entries'}; the backup contains none of that data`;
+    : `the v2 store has ${count(entries, 'top-level entry', 'top-level entries')}; the backup contains none of that data`;
 }

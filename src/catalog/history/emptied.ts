@@ -4,6 +4,7 @@
  */
 import { WardenError } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
+import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 
@@ -56,7 +57,7 @@ export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
 }
 
 function describeKeys({ id, manifest: { time, keyCount, empty } }: Backup): string {
-  const keys = keyCount === 1 ? '1 key' : `${keyCount ?? 'an unknown number of'} keys`;
+  const keys = keyCount === undefined ? 'an unknown number of keys' : count(keyCount, 'key');
   return `${id} of ${time} has ${keys}${empty === true ? ' (none from a client)' : ''}`;
 }
 

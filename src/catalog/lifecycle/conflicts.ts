@@ -3,6 +3,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { describePolicy, isEmptyPolicy } from '../../retention/rules.ts';
 import { policyOn, promisedAgeMs } from '../../retention/stores.ts';
 import type { ClusterPolicy } from '../../retention/types.ts';
+import { plural } from '../../util/plural.ts';
 import { formatDuration } from '../../util/units.ts';
 import { usualGapMs } from '../backup-interval.ts';
 import { sourcesOf } from '../copies.ts';
@@ -75,7 +76,7 @@ function conflictOfArchive(catalog: Catalog, store: string, policy: ClusterPolic
   const count = catalog.archived?.get(store)?.size ?? 0;
   const needsPruning = !isEmptyPolicy(policyOn(policy, store)) && expiryOn(catalog, store)?.backupsMs === undefined;
   if (count === 0 || !needsPruning) return undefined;
-  const which = count === 1 ? 'the manifest of 1 backup' : `the manifests of ${count} backups`;
+  const which = plural(count, 'the manifest of 1 backup', `the manifests of ${count} backups`);
   return `store ${store} has archived ${which}, which retention therefore cannot remove: archive only the data, or let the store expire backups and set \`expireAfter\``;
 }
 

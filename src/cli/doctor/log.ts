@@ -2,6 +2,7 @@
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { readFailure } from '../../config/load/file-access.ts';
+import { count, times } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../doctor/advice/commands.ts';
@@ -16,7 +17,7 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { type Column, table } from '../output/table.ts';
-import { count, times, type Text } from '../output/text.ts';
+import type { Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';

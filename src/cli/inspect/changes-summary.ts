@@ -1,11 +1,12 @@
 /** Implements `changes --summary`: write volume by writer, from the change log or, if there is none, from the live keys. */
+import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import { type WrittenBy, WriteTally } from '../../inspect/writers/write-tally.ts';
 import type { Merged } from '../../inspect/writers/merge-rows.ts';
 import type { Column } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { count, labelled } from '../output/text.ts';
+import { labelled } from '../output/text.ts';
 import { chosenCluster, hasStores } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { ChangesInvocation } from './flags.ts';

@@ -1,5 +1,6 @@
 import { compareManifests } from '../../catalog/history/fingerprints.ts';
 import type { ClusterConfig } from '../../config/types.ts';
+import { count, plural } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { usageError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -26,7 +27,6 @@ import type { KeyRange } from '../../inspect/types.ts';
 import { unifiedLines } from '../../inspect/unified-diff.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
-import { count } from '../output/text.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { DiffInvocation } from './flags.ts';
@@ -288,6 +288,6 @@ async function sideJson(invocation: DiffInvocation, key: Buffer, side: SideKey |
 
 function countsText({ added, removed, changed, rewritten, same, own }: DiffCounts): string {
   const rewrittenText = rewritten === 0 ? '' : `, ${rewritten} rewritten with the same value`;
-  const hidden = own === 0 ? '' : own === 1 ? '; 1 etcd-warden key is not shown' : `; ${own} etcd-warden keys are not shown`;
+  const hidden = own === 0 ? '' : plural(own, '; 1 etcd-warden key is not shown', `; ${own} etcd-warden keys are not shown`);
   return `${added} added, ${removed} removed, ${changed} changed${rewrittenText}, ${same} unchanged${hidden}`;
 }

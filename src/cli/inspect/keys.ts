@@ -1,3 +1,4 @@
+import { count, plural } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
@@ -8,7 +9,6 @@ import { revisionOption } from '../options.ts';
 import { printJsonList } from '../output/json.ts';
 import { type Column, printTable, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { count } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { KeysInvocation } from './flags.ts';
 import { inspect } from './recovery-point.ts';
@@ -134,7 +134,7 @@ async function summarizeKeys(
     },
     text: [
       table(sizeColumns(liveBytes + historyBytes), shown),
-      omitted > 0 && `(${omitted} smaller ${omitted === 1 ? 'prefix is' : 'prefixes are'} not shown)`,
+      omitted > 0 && `(${omitted} smaller ${plural(omitted, 'prefix is', 'prefixes are')} not shown)`,
       `${count(live, 'key')} with ${formatBytes(liveBytes)}, and ${formatBytes(historyBytes)} of history in ${count(historyRecords, 'record')}, at revision ${revision}`,
       // An operator who is investigating NOSPACE must not delete the wrong keys because of stale data.
       takenMs !== undefined &&

@@ -12,9 +12,9 @@ import { prefixRange } from '../../inspect/range.ts';
 import type { KeyDirectory } from '../../inspect/types.ts';
 import { requestedTimeMs } from '../../restore/choose-backup.ts';
 import { WardenError } from '../../errors.ts';
+import { count, plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
-import { count } from '../output/text.ts';
 import { selectionFlags } from './objects.ts';
 import type { GetInvocation } from './flags.ts';
 import type { InspectedSnapshot, Sources } from './shared.ts';
@@ -65,7 +65,7 @@ export function deletionHint(key: Buffer): string {
 }
 
 function undoText({ revision, deletions }: RevisionBeforeDeletions, line: string): string {
-  return `${count(deletions, 'key')} with this prefix ${deletions === 1 ? 'was' : 'were'} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\``;
+  return `${count(deletions, 'key')} with this prefix ${plural(deletions, 'was', 'were')} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\``;
 }
 
 /** Builds the hint for a prefix that has no keys at this revision. */

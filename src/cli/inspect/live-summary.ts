@@ -1,4 +1,5 @@
 /** Summarizes write volume by writer, based on the live keys. */
+import { count, times } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -15,7 +16,7 @@ import type { LiveKeyRow } from '../../inspect/writers/live-key-tally.ts';
 import { tallyLiveKeys } from '../../inspect/writers/read-live-keys.ts';
 import type { Merged } from '../../inspect/writers/merge-rows.ts';
 import type { Column } from '../output/table.ts';
-import { count, labelled, times } from '../output/text.ts';
+import { labelled } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { resolveRanges, type Target } from './objects.ts';

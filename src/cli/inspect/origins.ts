@@ -3,6 +3,7 @@ import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import { displayPrefix } from '../../inspect/summary.ts';
 import { type Merged, mergeByKind, mergeByWriter } from '../../inspect/writers/merge-rows.ts';
 import type { Origin } from '../../inspect/writers/origin.ts';
+import { count } from '../../util/plural.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
@@ -80,5 +81,5 @@ function originJson(origin: Origin | undefined): Record<string, unknown> {
 const NO_OBJECT = { kind: undefined, namespace: undefined, writer: undefined, registry: undefined };
 
 function omittedText(omitted: number): Text {
-  return omitted > 0 && `(${omitted} smaller ${omitted === 1 ? 'row is' : 'rows are'} not shown)`;
+  return omitted > 0 && `(${count(omitted, 'smaller row is', 'smaller rows are')} not shown)`;
 }

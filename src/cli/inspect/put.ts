@@ -17,11 +17,12 @@ import { prefixRange } from '../../inspect/range.ts';
 import { type SameEtcd, checkSameEtcd } from '../../inspect/same-etcd.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
+import { count, plural } from '../../util/plural.ts';
 import { confirm } from '../output/prompt.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
-import { count, labelled, render, type Text } from '../output/text.ts';
+import { labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { GetInvocation } from './flags.ts';
@@ -220,7 +221,7 @@ function planText({ plan: { changes, same }, from, clusterId, warnings }: Result
 }
 
 function nothingText({ plan: { same }, from, clusterId, warnings }: Result): Text {
-  const equal = same === 1 ? 'the key is' : `all ${same} keys are`;
+  const equal = plural(same, 'the key is', `all ${same} keys are`);
   return [labelled('warning', warnings), `nothing to put: ${equal} identical in ${from} and in cluster ${clusterId}`];
 }
 

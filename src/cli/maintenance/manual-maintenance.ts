@@ -1,5 +1,6 @@
 /** Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon. */
 import type { ClusterConfig } from '../../config/types.ts';
+import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
@@ -17,7 +18,7 @@ import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { count, render, type Text } from '../output/text.ts';
+import { render, type Text } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';

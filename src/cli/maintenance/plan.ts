@@ -1,4 +1,5 @@
 /** Formats a maintenance plan for `--dry-run`, the confirmation prompt and `status`. */
+import { plural } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
@@ -121,7 +122,7 @@ export function outagesOf(plan: Plan, state: ClusterState): string[] {
     const reason =
       voters.length === 1
         ? 'it has only one voter'
-        : `it needs ${needed} of ${voters.length} voters, and ${up} ${up === 1 ? 'is' : 'are'} reachable`;
+        : `it needs ${needed} of ${voters.length} voters, and ${up} ${plural(up, 'is', 'are')} reachable`;
     return [`the whole cluster is unavailable for ${durations(pauses)}: no writes, no reads, no lease renewals, because ${reason}`];
   }
   const leading = pauses.filter(({ leads }) => leads);

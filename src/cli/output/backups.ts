@@ -3,12 +3,12 @@ import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
+import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import { command } from '../../util/quote.ts';
 import { pick } from './json.ts';
 import type { Column } from './table.ts';
-import { count } from './text.ts';
 
 export interface BackupRow {
   readonly backup: Backup;

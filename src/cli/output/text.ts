@@ -54,16 +54,6 @@ export function labelled(label: 'note' | 'warning' | 'cause', sentences: readonl
   return label === 'note' ? lines : lines.map((line) => colored(label === 'cause' ? 'red' : 'yellow', line));
 }
 
-/** Returns `1 key` or `3 keys`. */
-export function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
-}
-
-/** Returns `once` or `3 times`. */
-export function times(number: number): string {
-  return number === 1 ? 'once' : `${number} times`;
-}
-
 /** Escapes control characters, which could manipulate the terminal or break a table. */
 export function printable(text: string): string {
   // eslint-disable-next-line no-control-regex

@@ -1,4 +1,5 @@
 /** Formats the candidates from which lost data could be restored, as text and JSON. */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
@@ -185,7 +186,7 @@ export async function previewDisk(
     json: { outcome: 'previewed', ...candidatesJson(ranked), survivor: survivorArg },
     text: [
       `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
-      `Its raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting === 1 ? 'log entry' : `${found.waiting} log entries`}`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
+      `Its raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${plural(found.waiting ?? 0, 'log entry', `${found.waiting} log entries`)}`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
       labelled('note', found.doubts),
       '',
       'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',

@@ -7,6 +7,7 @@ import { checkRestored, type RestoredCheck, type RestoredMember } from '../../re
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
 import { findRecordFile } from '../../restore/check/record-file.ts';
 import { clusterOf } from '../../store/stores.ts';
+import { plural } from '../../util/plural.ts';
 import { byName } from '../maintenance/plan.ts';
 import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
@@ -129,7 +130,7 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck): Comma
 function headline({ clusterId, revision, source }: RestoreRecord, { outcome, members }: RestoredCheck): string {
   const cluster = `cluster ${clusterId}`;
   const from = source.backup === undefined ? '' : ` from ${source.backup}`;
-  const all = members.length === 1 ? 'the member' : `all ${members.length} members`;
+  const all = plural(members.length, 'the member', `all ${members.length} members`);
   const isHashed = members.some(({ asRecorded }) => asRecorded !== undefined);
   const later = !isHashed
     ? ''
@@ -138,7 +139,7 @@ function headline({ clusterId, revision, source }: RestoreRecord, { outcome, mem
       : '';
   switch (outcome) {
     case 'restored':
-      return `restored: ${all} of ${cluster} ${members.length === 1 ? 'has' : 'have'} ${isHashed ? 'exactly ' : ''}the restored data${from}, revision ${revision}${later}`;
+      return `restored: ${all} of ${cluster} ${plural(members.length, 'has', 'have')} ${isHashed ? 'exactly ' : ''}the restored data${from}, revision ${revision}${later}`;
     case 'agreed':
       return `${cluster}: the members agree with each other. Clients have written to the cluster since the restore, so the restored data can no longer be compared`;
     case 'waiting':

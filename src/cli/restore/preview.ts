@@ -1,5 +1,6 @@
 /** Formats what a restore would undo, as text and JSON. */
 import type { ClusterConfig } from '../../config/types.ts';
+import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/shell.ts';
@@ -12,7 +13,7 @@ import { durationOption, numberOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
-import { count, indented, render, type Text, verbatim } from '../output/text.ts';
+import { indented, render, type Text, verbatim } from '../output/text.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from './plan-input.ts';
 import { narrow } from './plan-text.ts';
@@ -162,7 +163,7 @@ function namesText({ names, ...counts }: Group, effect: RestoreEffect): Text {
 
 function volatileText(volatile: readonly VolatileObjects[]): Text {
   if (volatile.length === 0) return undefined;
-  const all = volatile.map(({ what, count: number }) => `${number} ${VOLATILE_LABELS[what][number === 1 ? 0 : 1]}`);
+  const all = volatile.map(({ what, count: number }) => count(number, ...VOLATILE_LABELS[what]));
   return `Not counted, because they change constantly: ${all.join(', ')}.`;
 }
 

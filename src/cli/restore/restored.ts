@@ -8,10 +8,11 @@ import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import type { BuiltDatabase } from '../../restore/build/types.ts';
 import type { Store } from '../../store/types.ts';
+import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { pick } from '../output/json.ts';
 import { commandsText } from '../output/steps.ts';
-import { count, indented, labelled, type Text } from '../output/text.ts';
+import { indented, labelled, type Text } from '../output/text.ts';
 import { remainingSteps, remainingText } from './plan-text.ts';
 
 export function restoredText(finished: FinishedRestore, stores: readonly Store[]): Text {

@@ -1,4 +1,5 @@
 /** Reports the members of a cluster for `status`. */
+import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/cluster/raft-leader-changes.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -9,7 +10,7 @@ import { contentText } from '../../maintenance/planner/live-data.ts';
 import type { PastDefrag, Quota } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { type Column, table } from '../output/table.ts';
-import { colored, count, labelled, type Text } from '../output/text.ts';
+import { colored, labelled, type Text } from '../output/text.ts';
 
 /** A table row, whose fields are also the JSON fields in docs/json.md. */
 export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'dbSize' | 'dbSizeInUse' | 'revision' | 'raftTerm'>> {

@@ -1,13 +1,14 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { generationFor } from '../../catalog/history/generations.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
+import { count } from '../../util/plural.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summary.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
-import { colored, count, labelled, type Text } from '../output/text.ts';
+import { colored, labelled, type Text } from '../output/text.ts';
 import { backupsOfCluster } from '../../catalog/history/successions.ts';
 import { hex } from '../../etcd/ids.ts';
 

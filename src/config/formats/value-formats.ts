@@ -1,5 +1,6 @@
 /** Parses and validates option values. */
 import { resolve } from 'node:path';
+import { plural } from '../../util/plural.ts';
 import { checkBucket, checkContainer, isBlobAddress, NAME, NAME_EXPECTED, normalizePrefix } from './store-address.ts';
 import { checkCron, isTimeZone } from './cron.ts';
 import { hasPort, hasScheme, tryParseEndpoint } from './endpoint.ts';
@@ -123,8 +124,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     ambiguity(text) {
       const { count, minutes, months } = readingsOfPeriod(text) ?? {};
       if (count === undefined) return undefined;
-      const plural = count === 1 ? '' : 's';
-      return `${count}m means ${count} minute${plural}, not ${count} month${plural} as in restic; write ${months} for months, or ${minutes} for minutes`;
+      return `${count}m means ${count} ${plural(count, 'minute')}, not ${count} ${plural(count, 'month')} as in restic; write ${months} for months, or ${minutes} for minutes`;
     },
   },
   size: {

@@ -2,6 +2,7 @@
  * Decides whether the daemon is ready: each cluster has a recent backup, the next backup can be taken,
  * and no cluster is out of space or has members with different data.
  */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Assessment } from '../../doctor/assessment/assess.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
@@ -99,7 +100,7 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
     const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
     return `${cluster}: ${age}${activity(status)}`;
   });
-  if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : found.length === 1 ? 'cluster' : 'clusters'}`);
+  if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : plural(found.length, 'cluster')}`);
   const ready = clusters.some(({ backupsOff }) => backupsOff === true) ? 'ready' : 'protected';
   const state = first === undefined ? ready : `NOT READY (${first.code})`;
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');

@@ -8,6 +8,7 @@ import { refusedBy } from '../../member/rules.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import type { Step } from '../../step.ts';
 import { isUnknown, strayOf } from '../../etcd/cluster/presence.ts';
+import { plural } from '../../util/plural.ts';
 import { restoreSteps } from './recover.ts';
 import { replaceSteps } from './replace.ts';
 import { logCommand, startCommands, startStep } from './start.ts';
@@ -54,7 +55,7 @@ function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
   return {
     title: 'start etcd',
     why,
-    where: endpoints.length === 1 ? `the host of ${only}` : "each member's host",
+    where: plural(endpoints.length, `the host of ${only}`, "each member's host"),
     commands,
     notes: [
       'the members keep their data',

@@ -1,5 +1,6 @@
 /** Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page. */
 import { MAX_UNPROVED_MS } from '../../backup/inventory/limits.ts';
+import { count, plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command as shellCommand } from '../../util/quote.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -103,7 +104,7 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
 
 function partialText(inventory: StoresInventory | undefined): string {
   const lacking = inventory?.stores.filter(({ missing }) => missing > 0).map(({ store }) => store) ?? [];
-  return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} ${lacking.length === 1 ? 'lacks' : 'lack'} copies)`;
+  return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} ${plural(lacking.length, 'lacks', 'lack')} copies)`;
 }
 
 function lastFailure({ lastError }: BackupFacts): string {
@@ -139,8 +140,8 @@ function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: num
 
 /** With a change log, the number includes its segments. */
 function missingText(missing: number, inventory: StoresInventory | undefined): string {
-  if (inventory?.window === undefined) return missing === 1 ? '1 backup' : `${missing} backups`;
-  return missing === 1 ? '1 backup or segment' : `${missing} backups or segments`;
+  if (inventory?.window === undefined) return count(missing, 'backup');
+  return count(missing, 'backup or segment', 'backups or segments');
 }
 
 /** Reports only while members could still confirm a backup. With proofs disabled, or one backup a week, nothing is missing. */
@@ -171,7 +172,7 @@ function evaluateSignatures(inventory: StoresInventory | undefined): Finding[] {
   const unsigned = inventory?.unsigned ?? [];
   const newest = unsigned.at(-1);
   if (newest === undefined) return [];
-  const which = unsigned.length === 1 ? `${newest} has` : `${unsigned.length} backups, the newest ${newest}, have`;
+  const which = plural(unsigned.length, `${newest} has`, `${unsigned.length} backups, the newest ${newest}, have`);
   return [{ code: 'backup-unsigned', measured: `${which} no signature from a key in signing.trusted` }];
 }
 

@@ -3,6 +3,7 @@
  * connection. It reads CA files only at startup (client/pkg/transport/listener.go).
  */
 import { K3S, RKE2 } from '../../platform/rancher.ts';
+import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -112,7 +113,7 @@ function replacementRemedy(certificates: readonly ObservedCertificate[], when: s
   );
   const members = distinct(ports.map(({ member, place }) => member ?? place));
   const what = [
-    ...(paths.length === 0 ? [] : [`${paths.join(', ')} and ${paths.length === 1 ? 'its key' : 'their keys'}`]),
+    ...(paths.length === 0 ? [] : [`${paths.join(', ')} and ${plural(paths.length, 'its key', 'their keys')}`]),
     ...(ports.length === 0 ? [] : [`the files of ${flags.join(', and of ')} on ${members.join(', ')}`]),
   ];
   const has = (...kinds: readonly ObservedCertificate['kind'][]): boolean => certificates.some(({ kind }) => kinds.includes(kind));

@@ -4,6 +4,7 @@ import { credentialsOf } from '../../etcd/client/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { gatherCertificates, type GatheredCertificates } from '../certificates/gather.ts';
 import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
@@ -82,7 +83,7 @@ function expiryText(seen: readonly ObservedCertificate[], nowMs: number): string
   const count = new Set(seen.map(({ fingerprint }) => fingerprint)).size;
   const first =
     untilMs > nowMs ? `expires on ${timeText(untilMs)}, in ${formatDurationShort(untilMs - nowMs)}` : `expired on ${timeText(untilMs)}`;
-  return `${count} ${count === 1 ? 'certificate' : 'certificates'}, the first ${first}`;
+  return `${count} ${plural(count, 'certificate')}, the first ${first}`;
 }
 
 /** Clients' certificates are only in their files, so an `ok` must not be taken for them. */

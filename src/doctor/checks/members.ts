@@ -3,6 +3,7 @@ import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { votersOf } from '../../etcd/cluster/voters.ts';
+import { count } from '../../util/plural.ts';
 import { certainOf, conditionsOf } from '../members/evaluate.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { respondingText } from '../members/presence.ts';
@@ -47,7 +48,7 @@ function measuredOf(view: CheckContext['view']): string {
   const versions = new Set(view.members.flatMap(({ status }) => status?.version ?? []));
   return [
     respondingText(view),
-    ...(learners === 0 ? [] : [`${learners} ${learners === 1 ? 'learner' : 'learners'}`]),
+    ...(learners === 0 ? [] : [count(learners, 'learner')]),
     ...(versions.size === 0 ? [] : [`etcd ${[...versions].toSorted().join(' and ')}`]),
   ].join('; ');
 }

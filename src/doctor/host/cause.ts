@@ -7,6 +7,7 @@ import type { StartObstacle, StartObstacleCode } from '../../platform/start/type
 import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { restartHazards } from '../members/next-restart.ts';
@@ -328,7 +329,7 @@ const moved: Rule = ({ instance: { label, identity, effective }, peers }) => {
   const { lostUrl, quorumAccess } = peers;
   if (haveHostsMoved(peers)) {
     const old = [lostUrl ?? [], peers.others.filter(({ state }) => state === 'moved').map(({ url }) => url)].flat();
-    const message = `${label} runs, but finds no quorum: the member list still has the old ${old.length === 1 ? 'address' : 'addresses'} ${old.join(', ')}`;
+    const message = `${label} runs, but finds no quorum: the member list still has the old ${plural(old.length, 'address', 'addresses')} ${old.join(', ')}`;
     return { code: 'peer-url-stale', message, steps: peerSteps(peers) };
   }
   if (lostUrl === undefined || identity === undefined || quorumAccess === undefined) return undefined;

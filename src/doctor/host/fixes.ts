@@ -3,6 +3,7 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation, type Step } from '../../step.ts';
+import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import type { HostFacts, Peer, Peers } from './types.ts';
 
@@ -112,5 +113,5 @@ export function quorumText({ others, haveQuorum }: Peers): string {
   const running = others.filter(({ state }) => state === 'running').length;
   if (others.length === 0) return 'no other member is known';
   const needed = haveQuorum ? 'and they have a quorum' : `and a quorum needs ${majority(others.length + 1)} members`;
-  return `${running} of the ${others.length} other members ${running === 1 ? 'runs' : 'run'}, ${needed}`;
+  return `${running} of the ${others.length} other members ${plural(running, 'runs', 'run')}, ${needed}`;
 }

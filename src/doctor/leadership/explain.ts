@@ -1,10 +1,11 @@
 /** Explains leader changes: their cost, the suspect, the evidence, and the causes that are ruled out. Pure. */
+import { plural, times } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
 import { type Cause, type Diagnosis, hasSlowDisk, isStarved, slowLinks, type MemberStats } from './cause.ts';
 import type { ElectionCount } from './leader-changes.ts';
 import { DEFAULT_TIMINGS, type Timings, timingsText } from './timings.ts';
-import { busyText, fsyncText, lateText, linksText, namesOf, networkText, times } from './messages.ts';
+import { busyText, fsyncText, lateText, linksText, namesOf, networkText } from './messages.ts';
 
 export interface Incident {
   readonly elections: ElectionCount;
@@ -45,7 +46,7 @@ export function needsTimings({
 
 function costText({ elections: { count, ms }, failedWrites: failed, current = DEFAULT_TIMINGS }: Incident): string {
   const stopped = Math.min(ms, count * current.electionMs * TIMEOUTS_PER_ELECTION);
-  const writes = failed === 0 ? '' : `, and ${failed} ${failed === 1 ? 'write' : 'writes'} failed`;
+  const writes = failed === 0 ? '' : `, and ${failed} ${plural(failed, 'write')} failed`;
   return `the leader changed ${times(count)} in ${formatDurationShort(ms)}: about ${formatDurationShort(stopped)} without writes${writes}`;
 }
 

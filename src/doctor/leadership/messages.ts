@@ -9,10 +9,6 @@ export function namesOf(members: readonly Pick<MemberStats, 'name'>[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }
 
-export function times(count: number): string {
-  return count === 1 ? 'once' : count === 2 ? 'twice' : `${count} times`;
-}
-
 /** Reports counts instead of a percentile, because with few fsyncs a single long one determines the percentile. */
 export function fsyncText(members: readonly MemberStats[]): string | undefined {
   const count = members.reduce((sum, { span }) => sum + span.fsync.count, 0);

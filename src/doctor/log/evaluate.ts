@@ -1,4 +1,5 @@
 /** Turns the events in a log into findings, with the commands that fix the cause. */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
@@ -140,7 +141,7 @@ function otherClusters({ members, names, endMs }: ParsedLog): Finding[] {
     for (const [theirs, { times, lastMs, peers, callers }] of member.foreignContacts) {
       if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > ONGOING_WINDOW_MS) continue;
       const ours = member.cluster === '' ? "this member's cluster" : `cluster ${member.cluster}`;
-      const calls = `${count(times, 'request')} between ${ours} and cluster ${theirs} ${times === 1 ? 'was' : 'were'} rejected`;
+      const calls = `${count(times, 'request')} between ${ours} and cluster ${theirs} ${plural(times, 'was', 'were')} rejected`;
       for (const finding of wrongClusterFindings(member, [...peers], { members, names }, theirs, calls, callers)) {
         const key = `${finding.code} ${finding.subject}`;
         if (!found.has(key)) found.set(key, finding);
@@ -198,7 +199,7 @@ function foreignCallerFindings(
   if (peerContact === 'met' || (peerContact === 'unknown' && leadership === 'leader'))
     return [{ code: 'stranger-calls', subject: own, measured: `${calls} by ${own}, whose log this is` }];
   const who = callers.size === 0 ? 'members' : count(callers.size, 'member');
-  const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in that cluster`;
+  const expected = `${who} of cluster ${theirs} ${plural(callers.size, 'expects', 'expect')} ${own} in that cluster`;
   const state =
     peerContact === 'unknown'
       ? 'belongs to a different cluster'
@@ -260,14 +261,14 @@ function slowDisks({ members, elections: { kept }, names }: ParsedLog): Finding[
     const elections = kept.filter((election) => election.seenBy === id && election.signs.syncMs !== undefined && !isPlanned(election));
     if (elections.length === 0) return [];
     const own = labelOf(member, names);
-    const syncs = slowSyncs === 1 ? 'a WAL sync' : `${slowSyncs} WAL syncs`;
+    const syncs = plural(slowSyncs, 'a WAL sync', `${slowSyncs} WAL syncs`);
     const measured = `${syncs} on ${own} took over a second, the longest ${formatDurationShort(longestSyncMs)}, and ${count(elections.length, 'election')} followed within seconds`;
     return [{ code: 'slow-disk', subject: own, measured }];
   });
 }
 
 function count(number: number, noun: string): string {
-  return number === 1 ? `one ${noun}` : `${number} ${noun}s`;
+  return plural(number, `one ${noun}`, `${number} ${noun}s`);
 }
 
 function isoSecond(ms: number): string {
@@ -301,7 +302,7 @@ function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLo
     .map(([, elections]) => elections)
     .toSorted((a, b) => b.length - a.length)
     .slice(0, 3)
-    .map((elections) => `${elections.length === 1 ? 'once' : `${elections.length} times`}: ${reasonOf(elections[0]!, names)}`);
+    .map((elections) => `${plural(elections.length, 'once', `${elections.length} times`)}: ${reasonOf(elections[0]!, names)}`);
   const disk = diskClaim(members);
   return [
     {
@@ -331,7 +332,7 @@ export function diskClaim(members: readonly History[]): string | undefined {
   const longest = formatDurationShort(Math.max(0, ...members.map(({ longestSyncMs }) => longestSyncMs)));
   if (blamed === 0 && slow === 0) return undefined;
   if (blamed === 0) return `${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
-  const claim = `etcd blamed a slow disk for ${blamed === 1 ? 'a late heartbeat' : `${blamed} late heartbeats`}`;
+  const claim = `etcd blamed a slow disk for ${plural(blamed, 'a late heartbeat', `${blamed} late heartbeats`)}`;
   return slow === 0
     ? `${claim}, but logged no WAL sync that took over a second: the log does not prove a slow disk`
     : `${claim}, and ${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;

@@ -2,6 +2,7 @@
 import type { Readable } from 'node:stream';
 import { interruption } from '../../etcd/client/call-errors.ts';
 import { usageError } from '../../errors.ts';
+import { count } from '../../util/plural.ts';
 import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
 import { openLog } from './decode.ts';
@@ -121,7 +122,7 @@ function gapsOf(members: Members, damage: string | undefined): string[] {
   if (damage !== undefined) gaps.push(`${damage}, so the rest of the log is unknown`);
   if (members.unassigned > 0)
     gaps.push(
-      `the file mixes the logs of several members, and ${members.unassigned} ${members.unassigned === 1 ? 'line does not name its' : 'lines do not name their'} member: read each member's log separately`,
+      `the file mixes the logs of several members, and ${count(members.unassigned, 'line does not name its', 'lines do not name their')} member: read each member's log separately`,
     );
   return gaps;
 }

@@ -6,6 +6,7 @@ import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, MAX_LAG, votersOf } from '../../etcd/cluster/voters.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { count, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
@@ -68,7 +69,7 @@ function noQuorum(view: ClusterView): Condition {
   const measured =
     voters.length - unreachable.length >= needed
       ? `${respondingText(view)}, but they do not agree on a leader: check the network between them`
-      : `${respondingText(view)}, and ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
+      : `${respondingText(view)}, and ${needed} ${plural(needed, 'is', 'are')} needed`;
   return {
     key: 'no-quorum',
     graceMs: 0,
@@ -86,7 +87,7 @@ export function respondingText(view: Pick<ClusterView, 'members' | 'quorum' | 's
   const unknown = voters.filter((member) => isUnknown(member, view)).length;
   const responding = voters.filter((member) => member.reachable && (!view.quorum || member.error === undefined)).length;
   const rest = unknown === 0 ? '' : `, ${unknown} cannot be queried from this host`;
-  return `${responding} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${responding === 1 ? 'responds' : 'respond'}${rest}`;
+  return `${responding} of ${count(voters.length, 'voter')} ${plural(responding, 'responds', 'respond')}${rest}`;
 }
 
 /** Whether a voter responds, but is not part of a quorum. */
@@ -151,7 +152,7 @@ export function composition({ view }: MembersObservation): Condition[] {
   const measured =
     voters.length === 2
       ? 'the cluster has 2 voters: if either fails, it accepts no writes'
-      : `the cluster has ${voters.length} voters and tolerates ${tolerated} failure${tolerated === 1 ? '' : 's'}, as with ${voters.length - 1}`;
+      : `the cluster has ${voters.length} voters and tolerates ${count(tolerated, 'failure')}, as with ${voters.length - 1}`;
   return [...conditions, { key: 'even', graceMs: CHANGE_GRACE_MS, finding: { code: 'even-voters', measured } }];
 }
 

@@ -9,6 +9,7 @@ import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { disputeFinding, namesOf } from './dispute.ts';
@@ -184,7 +185,7 @@ function fewerVoters({ clusterId, records }: SuccessionState, { now, before }: N
   const own = records.findLast(({ successor }) => successor === clusterId);
   return {
     code: 'fewer-voters',
-    measured: `the cluster has ${now} ${now === 1 ? 'voter' : 'voters'}, but had ${before} before it was ${own === undefined ? 'restored' : 'recovered'}`,
+    measured: `the cluster has ${count(now, 'voter')}, but had ${before} before it was ${own === undefined ? 'restored' : 'recovered'}`,
     steps: [
       growStep(own, before),
       {
@@ -268,7 +269,7 @@ function writesText({ sides, records, stored }: SuccessionState, clusterId: stri
   if (side.revision === undefined || start === undefined) return `${name} does not report its revision`;
   const writes = side.revision - BigInt(start);
   if (writes <= 0n) return `${name} has no write after revision ${start}`;
-  return `${name} has ${writes} ${writes === 1n ? 'write' : 'writes'} of its own, after revision ${start}`;
+  return `${name} has ${count(writes, 'write')} of its own, after revision ${start}`;
 }
 
 function acceptCommand(clusterId: string): string {

@@ -7,6 +7,7 @@ import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { type NewSetting, writtenSettings } from '../../platform/settings.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { plural } from '../../util/plural.ts';
 import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { CheckContext } from '../types.ts';
@@ -71,7 +72,7 @@ function changeStep(member: Member, settings: readonly NewSetting[], plan: Rolli
 
 function checkStep(plan: RollingPlan): Step {
   const { host, view } = plan;
-  const all = view.members.length === 1 ? 'the member responds again' : `all ${view.members.length} members respond and there is a leader`;
+  const all = plural(view.members.length, 'the member responds again', `all ${view.members.length} members respond and there is a leader`);
   const { settle = '' } = PLATFORM_TABLE[host.platform];
   return { title: `${settle}continue only when ${all}`, commands: [wardenCommand(plan, 'status', '--cluster-only')] };
 }

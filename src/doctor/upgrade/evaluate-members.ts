@@ -2,6 +2,7 @@
 import { bugsOf, bugText } from '../../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import type { NamedMember } from './membership.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease } from './releases.ts';
@@ -153,8 +154,8 @@ export function versionsText({ members }: Pick<ClusterView, 'members'>): string 
   const [only, another] = groups.keys();
   if (only === undefined) return 'no member reports its version';
   if (another === undefined && members.every(({ reachable }) => reachable))
-    return members.length === 1 ? `the member runs etcd ${only}` : `all members run etcd ${only}`;
-  return Array.from(groups, ([version, group]) => `${namesOf(group)} ${group.length === 1 ? 'runs' : 'run'} etcd ${version}`).join(', ');
+    return plural(members.length, `the member runs etcd ${only}`, `all members run etcd ${only}`);
+  return Array.from(groups, ([version, group]) => `${namesOf(group)} ${plural(group.length, 'runs', 'run')} etcd ${version}`).join(', ');
 }
 
 export function namesOf(members: readonly Pick<Member, 'id' | 'name'>[]): string {

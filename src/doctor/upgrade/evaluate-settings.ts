@@ -2,6 +2,7 @@
 import type { Member } from '../../etcd/types.ts';
 import { type Setting, variableOf } from '../../platform/settings.ts';
 import { command } from '../../restore/plan/shell.ts';
+import { count, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import { namesOf } from './evaluate-members.ts';
 import { releaseOf, recommendedRelease } from './releases.ts';
@@ -33,7 +34,7 @@ export function evaluateSettings({ view, target, settings }: UpgradeFacts): Find
     return {
       code: isRefused(used, removed) ? 'setting-refused' : 'setting-ignored',
       subject: written,
-      measured: `${namesOf(members)} ${members.length === 1 ? 'uses' : 'use'} ${written}${values}, which etcd 3.${minor} no longer supports`,
+      measured: `${namesOf(members)} ${plural(members.length, 'uses', 'use')} ${written}${values}, which etcd 3.${minor} no longer supports`,
       remedy: `${instead === undefined ? 'remove it' : `use ${writtenAs(instead, used.source)} instead`} when you install etcd 3.${minor}`,
     };
   });
@@ -62,7 +63,7 @@ export function evaluateV2Api({ view, v2, target, settings }: UpgradeFacts): Fin
     ? 'its data cannot be read without authentication'
     : entries === 0
       ? 'it shows no keys'
-      : `it has ${entries} top-level ${entries === 1 ? 'entry' : 'entries'}`;
+      : `it has ${count(entries, 'top-level entry', 'top-level entries')}`;
   // Use the real data directory, because a different directory would pass the check.
   const directories = new Set(
     serving.map(({ id }) => settings.get(id)?.settings.find(({ name }) => name === 'data-dir')?.value ?? 'DATA_DIR'),
@@ -70,7 +71,7 @@ export function evaluateV2Api({ view, v2, target, settings }: UpgradeFacts): Fin
   return [
     {
       code: 'v2-api-used',
-      measured: `${namesOf(serving)} ${serving.length === 1 ? 'serves' : 'serve'} the v2 API; ${content}`,
+      measured: `${namesOf(serving)} ${plural(serving.length, 'serves', 'serve')} the v2 API; ${content}`,
       steps: [
         {
           title: `on each member, stop etcd and check for v2 data with etcdutl ${recommendedRelease(5)} or later`,
@@ -88,7 +89,7 @@ export function evaluateAuth({ view, auth, target }: UpgradeFacts): Finding[] {
   return [
     {
       code: 'passwords-at-risk',
-      measured: `authentication is enabled, and ${namesOf(old)} ${old.length === 1 ? 'runs' : 'run'} etcd 3.4 or older`,
+      measured: `authentication is enabled, and ${namesOf(old)} ${plural(old.length, 'runs', 'run')} etcd 3.4 or older`,
       evidence: ["etcd's upgrade guide supports a rolling upgrade from this release only with authentication disabled"],
     },
   ];

@@ -1,4 +1,5 @@
 /** Shared rules about members: which vote, which are healthy, which lag, and which can become the next leader. Pure. */
+import { count, plural } from '../../util/plural.ts';
 import type { ClusterView, Member } from '../types.ts';
 
 /**
@@ -20,7 +21,7 @@ export function majority(voters: number): number {
 export function countText(healthy: number, voters: number): string {
   const needed = majority(voters);
   const verb = healthy === 1 || voters === 1 ? 'responds' : 'respond';
-  return `${healthy} of ${voters} ${voters === 1 ? 'voter' : 'voters'} ${verb}, ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
+  return `${healthy} of ${count(voters, 'voter')} ${verb}, ${needed} ${plural(needed, 'is', 'are')} needed`;
 }
 
 export function votersOf({ members }: Pick<ClusterView, 'members'>): Member[] {

@@ -4,6 +4,7 @@
  */
 import { asError, WardenError } from '../../errors.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { count } from '../../util/plural.ts';
 import { keysDenied, isTokenRejected } from '../client/call-errors.ts';
 import { TXN } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';
@@ -186,8 +187,4 @@ export class KeysClient {
     const error = thrown instanceof WardenError ? thrown : new WardenError('etcd-failed', asError(thrown).message, { cause: thrown });
     return error.code === 'permission-denied' ? keysDenied(error, this.#access.user, what) : error;
   }
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }

@@ -1,4 +1,5 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
+import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
@@ -9,7 +10,7 @@ import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
 import { timeline } from './timeline.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { count, percent, capitalize } from './text.ts';
+import { percent, capitalize } from './text.ts';
 
 export interface ClusterRenderOptions {
   readonly nowMs: number;
@@ -114,11 +115,7 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
 function storeTable(stores: readonly PageStore[], nowMs: number): Html {
   const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, error }) => {
     const problem =
-      error === undefined
-        ? missing > 0 && `missing ${missing} ${missing === 1 ? 'copy' : 'copies'}`
-        : error === ''
-          ? 'cannot be read'
-          : error;
+      error === undefined ? missing > 0 && `missing ${count(missing, 'copy', 'copies')}` : error === '' ? 'cannot be read' : error;
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
       rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;

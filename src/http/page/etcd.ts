@@ -1,18 +1,19 @@
 /** Renders the members of a cluster, and their database size against the quota. */
+import { count, plural, times } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { html, name, type Html } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
 import { exactly, formatSpan } from './times.ts';
-import { count, percent, capitalize } from './text.ts';
+import { percent, capitalize } from './text.ts';
 
 export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
   const responding = members.filter(({ role }) => role !== 'unreachable').length;
   const isNamed = members.some((member) => member.name !== '');
   const facts = [
     (!isNamed || responding < members.length) &&
-      `${responding} of ${count(members.length, 'member')} ${responding === 1 ? 'responds' : 'respond'}`,
+      `${responding} of ${count(members.length, 'member')} ${plural(responding, 'responds', 'respond')}`,
     quorum === false && 'there is no quorum',
-    leaderChanges > 0 && `the leader changed ${leaderChanges === 1 ? 'once' : `${leaderChanges} times`} in the last day`,
+    leaderChanges > 0 && `the leader changed ${times(leaderChanges)} in the last day`,
   ].filter((fact) => fact !== false);
   return html`<section>
     ${isNamed ? memberTable(members) : html`<h4>etcd</h4>`}${facts.length > 0 && html`<p class="note">${capitalize(facts.join(', '))}.</p>`}

@@ -1,5 +1,6 @@
 /** Renders the complete page as text. */
 import type { Verdict } from '../../doctor/types.ts';
+import { count, plural } from '../../util/plural.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
 import { summarize, protectionOf } from './summary.ts';
@@ -10,7 +11,6 @@ import { clusterTable, type ClusterEntry } from './cluster-table.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { count } from './text.ts';
 
 /** The Content Security Policy contains their hashes, so these elements must contain exactly this text. */
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
@@ -81,7 +81,7 @@ export function renderPage(model: PageModel): string {
             </section>`
           }
           ${sorted.length > MAX_EXPANDED_CLUSTERS && overview(sorted, sorted.filter(isDetailed))}
-          ${section(own.length === 1 ? 'Cluster' : 'Clusters', own)} ${section('Watched clusters', watched)}
+          ${section(plural(own.length, 'Cluster'), own)} ${section('Watched clusters', watched)}
           ${section('Other clusters found in the stores', others)}
           ${
             dismissed.length > 0 &&

@@ -3,6 +3,7 @@ import { endsProtection } from '../../doctor/assessment/assess.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { plural } from '../../util/plural.ts';
 import type { PageCluster, PageModel } from './model.ts';
 import { capitalize } from './text.ts';
 
@@ -60,7 +61,7 @@ function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
   const [first] = unhealthy;
   const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (unhealthy.length > 1 || first === undefined || worst === undefined)
-    return `${namesOf(unhealthy)} ${unhealthy.length === 1 ? 'needs' : 'need'} immediate attention`;
+    return `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`;
   return `${first.name}: ${FINDINGS[worst.code].title}`;
 }
 

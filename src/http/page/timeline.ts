@@ -1,8 +1,8 @@
 /** Renders the last 90 days of backups, as a chart and as text. */
+import { count, plural } from '../../util/plural.ts';
 import { html, type Html } from './html.ts';
 import type { PageDay } from './model.ts';
 import { formatDay } from './times.ts';
-import { count } from './text.ts';
 
 const HEIGHT = 40;
 const COLUMN = 10;
@@ -103,7 +103,7 @@ export function describe(days: readonly PageDay[]): string {
     kept.length === 0
       ? [`No backup remains from the last ${days.length} days.`]
       : [
-          `${kept.length === days.length ? 'All of' : `${kept.length} of`} the last ${days.length} days ${kept.length === 1 ? 'has' : 'have'} a backup.`,
+          `${kept.length === days.length ? 'All of' : `${kept.length} of`} the last ${days.length} days ${plural(kept.length, 'has', 'have')} a backup.`,
         ];
   const gap = longestGap(days);
   if (gap !== undefined && kept.length > 0)

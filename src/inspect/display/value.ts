@@ -1,5 +1,6 @@
 /** Formats values for a terminal and masks secrets. */
 import { isDeepStrictEqual } from 'node:util';
+import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { indentJson, parseJson } from './json.ts';
@@ -128,7 +129,7 @@ function previewOf(shown: ShownValue, value: Buffer): string {
 function maskedProtobuf(value: Buffer, raw: Buffer | undefined): string[] {
   const entries = raw === undefined ? undefined : secretEntries(raw);
   if (entries === undefined || entries.length === 0) return [fullyMasked(value)];
-  return [...entries.map(({ name, bytes }) => `${safeLine(name)}: (masked, ${bytes} byte${bytes === 1 ? '' : 's'})`), SHOW_HINT];
+  return [...entries.map(({ name, bytes }) => `${safeLine(name)}: (masked, ${count(bytes, 'byte')})`), SHOW_HINT];
 }
 
 function fullyMasked(value: Buffer): string {
@@ -154,7 +155,7 @@ function hexLines(bytes: Buffer, limit: number = MAX_HEX_BYTES): string[] {
     lines.push(`${at.toString(16).padStart(8, '0')}  ${columns.padEnd(BYTES_PER_LINE * 3)}  |${printableAscii(part)}|`);
   }
   const left = bytes.length - shown.length;
-  if (left > 0) lines.push(`... ${left} more byte${left === 1 ? '' : 's'}`);
+  if (left > 0) lines.push(`... ${count(left, 'more byte')}`);
   return lines;
 }
 

@@ -5,6 +5,7 @@ import { decodeStored } from '../../kubernetes/decode.ts';
 import { type Manifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
+import { plural } from '../../util/plural.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
 import { displayKey, safeLine } from '../display/text.ts';
@@ -106,7 +107,7 @@ class OmittedObjects {
 
   text(): string {
     const lines = [...this.#named].flatMap(([reason, { count, names }]) => [
-      `omitted, ${reason}: ${count} object${count === 1 ? '' : 's'}`,
+      `omitted, ${reason}: ${count} ${plural(count, 'object')}`,
       ...names.map((name) => `  ${name}`),
       ...(count > names.length ? [`  and ${count - names.length} more`] : []),
     ]);

@@ -3,6 +3,7 @@ import type { Backup } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { plural } from '../../util/plural.ts';
 import type { SameEtcd } from '../same-etcd.ts';
 import type { OpenedSnapshot } from '../types.ts';
 import type { PutPlan } from './types.ts';
@@ -59,8 +60,8 @@ export function historyProblem(
 
 export function keysProblem({ kubernetes: { keys } }: PutPlan, { kubernetes }: Permissions): WardenError | undefined {
   if (keys === 0 || kubernetes) return undefined;
-  return new WardenError('refused', `${keys === 1 ? 'a key belongs' : `${keys} keys belong`} to a Kubernetes API server`, {
-    hint: `${KUBERNETES}; to put ${keys === 1 ? 'it' : 'them'} anyway, add --kubernetes`,
+  return new WardenError('refused', `${plural(keys, 'a key belongs', `${keys} keys belong`)} to a Kubernetes API server`, {
+    hint: `${KUBERNETES}; to put ${plural(keys, 'it', 'them')} anyway, add --kubernetes`,
   });
 }
 
@@ -111,5 +112,5 @@ export function warningsOf(
 }
 
 function count(keys: number): string {
-  return keys === 1 ? '1 key' : `${keys} keys`;
+  return plural(keys, '1 key', `${keys} keys`);
 }

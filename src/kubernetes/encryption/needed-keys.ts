@@ -1,5 +1,6 @@
 /** Describes which encryption keys the values in a backup need. Used by the CLI, the doctor, the status page and restore plans. */
 import type { KubernetesNeeds, NeededKey } from '../../format/types.ts';
+import { plural } from '../../util/plural.ts';
 
 /**
  * Merges entries until they fit in a backup manifest.
@@ -44,8 +45,8 @@ export function describeFaults({ keys = [], configuration }: KubernetesNeeds): s
 
 function describeNeed(key: NeededKey): string {
   const { resource, provider, values, old, tried } = key;
-  const [subject, need] = [counted(values, resource), values === 1 ? 'needs' : 'need'];
-  if (provider === 'identity') return `${subject} ${values === 1 ? 'is' : 'are'} not encrypted, and ${need} the identity provider`;
+  const [subject, need] = [counted(values, resource), plural(values, 'needs', 'need')];
+  if (provider === 'identity') return `${subject} ${plural(values, 'is', 'are')} not encrypted, and ${need} the identity provider`;
   if (old === true) return `${subject} still ${need} ${nameOf(key)}: do not remove it`;
   return `${subject} ${need} ${nameOf(key)}${tried === undefined ? ', which was not tried' : ''}`;
 }
@@ -56,9 +57,10 @@ function describeFault(key: NeededKey, path = 'the encryption configuration'): s
   // If there are many values, only a sample was tried.
   const [least, count] = unreadable === tried ? ['', values] : [tried < values ? 'at least ' : '', unreadable];
   const subject = `${least}${counted(count, resource)}`;
-  const [need, they] = count === 1 ? ['needs', 'it'] : ['need', 'them'];
+  const need = plural(count, 'needs', 'need');
+  const they = plural(count, 'it', 'them');
   if (provider === 'identity')
-    return `${subject} ${count === 1 ? 'is' : 'are'} not encrypted, but ${path} has no identity provider for ${they}`;
+    return `${subject} ${plural(count, 'is', 'are')} not encrypted, but ${path} has no identity provider for ${they}`;
   if (fault === 'missing') return `${subject} ${need} ${nameOf(key)}, which ${path} does not have for ${they}`;
   return `${subject} ${need} a different ${provider} key ${key.key ?? ''} than the one in ${path}`;
 }
@@ -75,13 +77,12 @@ export function nameOf({ provider, key, keyId, places }: Pick<NeededKey, 'provid
 
 /** Formats a count: `1 secret`, `2 secrets`, `2 deployments.apps`, `2 values of 3 resources`. */
 function counted(count: number, resource: string): string {
-  if (/^\d|^others$/.test(resource))
-    return `${count} ${count === 1 ? 'value' : 'values'} of ${resource === 'others' ? 'other resources' : resource}`;
-  const [, plural = '', group = ''] = /^([^.]*)(.*)$/.exec(resource) ?? [];
-  return `${count} ${count === 1 ? singularOf(plural) : plural}${group}`;
+  if (/^\d|^others$/.test(resource)) return `${count} ${plural(count, 'value')} of ${resource === 'others' ? 'other resources' : resource}`;
+  const [, name = '', group = ''] = /^([^.]*)(.*)$/.exec(resource) ?? [];
+  return `${count} ${plural(count, singularOf(name), name)}${group}`;
 }
 
-function singularOf(plural: string): string {
-  if (plural.endsWith('ies')) return `${plural.slice(0, -3)}y`;
-  return plural.replace(/(ss|x|ch)es$|s$/, '$1');
+function singularOf(name: string): string {
+  if (name.endsWith('ies')) return `${name.slice(0, -3)}y`;
+  return name.replace(/(ss|x|ch)es$|s$/, '$1');
 }

@@ -1,4 +1,5 @@
 /** Finds the revision to compact to. It is never the latest revision. */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { ClusterState, Keep, Policy } from './types.ts';
 
@@ -71,5 +72,5 @@ export function emergencyTargetOf({ revisions, ms }: Policy['emergencyKeep'], st
 
 export function keepText(keep: Keep): string {
   if ('ms' in keep) return formatDurationShort(keep.ms);
-  return keep.revisions === 1 ? 'the latest revision' : `the latest ${keep.revisions} revisions`;
+  return plural(keep.revisions, 'the latest revision', `the latest ${keep.revisions} revisions`);
 }

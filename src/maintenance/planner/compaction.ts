@@ -1,4 +1,5 @@
 /** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
+import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, refused, unlessRefused, type Check, type Decision } from './check.ts';
 import { awaitCompaction, compacting } from './defragmentation.ts';
@@ -26,9 +27,7 @@ export function routineCompaction(view: View): Decision {
   const part = (state.revision - target.revision) / MIN_FRACTION_DIVISOR;
   const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
   if (gain < minimum)
-    return settled(
-      refused('not-needed', `only ${gain} revision${gain === 1n ? '' : 's'} could be compacted, and the minimum is ${minimum}`),
-    );
+    return settled(refused('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}`));
   return compact(target.revision, `${gain} revisions are older than ${keepText(policy.keep)}`, gates, { routine: true });
 }
 
@@ -65,7 +64,7 @@ export function emergencyCompaction(view: View): Decision | undefined {
   if (!isCompacted(view)) {
     const target = emergencyTargetOf(emergencyKeep, view.state);
     if (target > 0n) {
-      const why = `NOSPACE is active: keeping only ${revisions} revision${revisions === 1 ? '' : 's'} or ${formatDurationShort(ms)} of history`;
+      const why = `NOSPACE is active: keeping only ${count(revisions, 'revision')} or ${formatDurationShort(ms)} of history`;
       return compact(target, why, gatesFor('compaction', view));
     }
   }
@@ -82,7 +81,7 @@ function fullCompaction(view: View): Decision | undefined {
   // The running compaction may free enough.
   if (isRefused(compacting(view))) return afterCompaction(view, gates);
   const removed = state.revision - (state.compactRevision ?? 0n);
-  const why = `too little space is free, so all history is removed: ${removed} revision${removed === 1n ? '' : 's'}. Watches and paginated lists that are behind must restart`;
+  const why = `too little space is free, so all history is removed: ${count(removed, 'revision')}. Watches and paginated lists that are behind must restart`;
   const isDaemonAlone = down.length > 0 && degraded && view.request.kind === 'routine';
   const own = [...newestRevisionWarnings(view), sameRevision(view), ...(isDaemonAlone ? [backedUp(view)] : [])];
   return compact(state.revision, why, [...gates, ...own], { newest: true });

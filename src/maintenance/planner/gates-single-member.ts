@@ -1,4 +1,5 @@
 /** With one or two voters, a defragmentation pauses the whole cluster. These rules decide when that is acceptable. */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, refused, type Check } from './check.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
@@ -17,7 +18,7 @@ export function pausesWholeCluster({ voters }: Pick<View, 'voters'>): boolean {
 
 export function singleMember(view: View): Check {
   const { voters, policy, recovering, request, up } = view;
-  const message = `the cluster has ${voters.length === 1 ? 'one voter' : `${voters.length} voters`}, so defragmentation pauses the whole cluster`;
+  const message = `the cluster has ${plural(voters.length, 'one voter', `${voters.length} voters`)}, so defragmentation pauses the whole cluster`;
   const allow = (why: string): Check => checkOf('single-member', 'overridden', `${message}; ${why}`);
   const refuse = (why: string): Check =>
     refused('single-member', `${message}${why}`, {

@@ -2,6 +2,7 @@
  * Rules for the cluster as a whole. One refusal stops the step, but every rule is evaluated, so that --dry-run can show
  * all of them. The most important rules come first.
  */
+import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import { healthGates, taskGates } from './gates-members.ts';
@@ -49,7 +50,7 @@ function disagreement({ state, members }: View): Check {
   const names = state.disagreement.members.map((each) => members.find(({ id, name }) => id === each || name === each)?.name ?? each).sort();
   return refused(
     'members-disagree',
-    `${names.join(', ')} ${names.length === 1 ? 'has' : 'have'} different data: ${state.disagreement.reason}`,
+    `${names.join(', ')} ${plural(names.length, 'has', 'have')} different data: ${state.disagreement.reason}`,
     {
       hint: 'find and replace the corrupt member; see docs/maintenance.md for the steps',
     },
@@ -73,7 +74,7 @@ function backingOff({ state, request, noSpace }: View): Check {
   const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), maxMs);
   if (!isWithin(failure.atMs, waitMs, state.nowMs))
     return passed('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
-  const rounds = failure.count === 1 ? 'the last round' : `the last ${failure.count} rounds`;
+  const rounds = plural(failure.count, 'the last round', `the last ${failure.count} rounds`);
   return refused('backing-off', `${rounds} failed (${failure.reason}); the next round is delayed by ${formatDurationShort(waitMs)}`, {
     hint: ({ all, due }) =>
       due === undefined && all === undefined ? undefined : `after fixing the cause, run ${due ?? all} to skip the delay`,
@@ -83,7 +84,7 @@ function backingOff({ state, request, noSpace }: View): Check {
 
 function quorumAtRisk(view: View): Check {
   const left = Math.max(0, view.voters.filter((member) => isHealthy(member, view)).length - 1);
-  const message = `while one voter is blocked, ${left} of ${view.voters.length} voters ${left === 1 ? 'remains' : 'remain'}, and quorum requires ${view.quorum}`;
+  const message = `while one voter is blocked, ${left} of ${view.voters.length} voters ${plural(left, 'remains', 'remain')}, and quorum requires ${view.quorum}`;
   if (left >= view.quorum) return passed('quorum-at-risk', message);
   if (view.degraded) return checkOf('quorum-at-risk', 'overridden', `${message}; ${whyDegraded(view)}`);
   return refused('quorum-at-risk', message, {

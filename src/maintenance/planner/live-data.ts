@@ -1,4 +1,5 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
+import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { refused, type ManualCommands, type Check } from './check.ts';
 import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
@@ -90,7 +91,7 @@ export function contentText({ live, members, revision, compactRevision, marks, n
   const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));
   const stored = Math.min(inUse, storedBytesOf(live));
   const pages = stored > live.bytes ? ` in about ${formatBytes(stored)} of pages` : '';
-  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${live.keys} key${live.keys === 1 ? '' : 's'})${pages}`;
+  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${count(live.keys, 'key')})${pages}`;
   const first = compactRevision ?? 0n;
   const changes = revision - (first > 1n ? first : 1n);
   if (changes <= 0n) return `${used}, and no history`;
@@ -104,5 +105,5 @@ export function contentText({ live, members, revision, compactRevision, marks, n
         : 'age unknown';
   const isKnown = live.whole || live.estimatedBytes !== undefined;
   const history = isKnown ? `about ${formatBytes(inUse - stored)} of history` : 'an unknown amount of history';
-  return `${used}, and ${history} (${changes} revision${changes === 1n ? '' : 's'}, ${age})`;
+  return `${used}, and ${history} (${count(changes, 'revision')}, ${age})`;
 }

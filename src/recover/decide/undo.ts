@@ -1,5 +1,6 @@
 /** Decides `recover --undo`. */
 import { supersededBy } from '../../format/succession.ts';
+import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import {
   isDeclared,
@@ -51,7 +52,7 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
   if (running.length === 0) return { ...UNDO, cluster, undeclared: mustBeDeclared(clusters) };
   return new Refusal(
     'successor-in-use',
-    `the new cluster has ${running.length === 1 ? 'another running member' : 'other running members'}: ${running.map(({ name }) => name).join(', ')}`,
+    `the new cluster has ${plural(running.length, 'another running member', 'other running members')}: ${running.map(({ name }) => name).join(', ')}`,
     `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`etcd-warden member remove\``,
   );
 }

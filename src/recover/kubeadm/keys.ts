@@ -5,6 +5,7 @@ import { asError, refused } from '../../errors.ts';
 import { sharesCa } from '../../kubernetes/control-plane-files.ts';
 import { parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
+import { plural } from '../../util/plural.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';
@@ -139,6 +140,6 @@ async function describeSearch(sets: readonly LazyFileSet[]): Promise<string> {
   const stored = await Promise.all(sets.slice(1).map((load) => load()));
   if (stored.length === 0) return 'this host has no usable copy, and no backup has stored files';
   const failure = stored.find((set) => set.failure !== undefined)?.failure;
-  const backups = stored.length === 1 ? `the backup ${stored[0]!.name}` : `${stored.length} backups`;
+  const backups = plural(stored.length, `the backup ${stored[0]!.name}`, `${stored.length} backups`);
   return `no usable copy is on this host or in the files of ${backups}${failure === undefined ? '' : ` (${failure})`}`;
 }

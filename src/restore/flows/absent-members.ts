@@ -2,6 +2,7 @@
 import { hex } from '../../etcd/ids.ts';
 import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
+import { plural } from '../../util/plural.ts';
 import type { RunningMembers } from '../running-members.ts';
 import { command } from '../plan/shell.ts';
 
@@ -27,7 +28,7 @@ export function absentMemberWarnings({ planned, old, clusterIds, found, later, c
   if (current !== undefined && replaced.length > 0) {
     const one = current.length > 1 ? ` To restore only one of them, use \`${flagFor(current.slice(0, 1))}\`.` : '';
     return [
-      `this plan is for ${namesOf(replaced)}, which the cluster no longer has at ${replaced.length === 1 ? 'that address' : 'those addresses'}. It runs on ${namesOf(current)}. To restore those members instead, use \`${flagFor(current)}\`.${one}${recover}`,
+      `this plan is for ${namesOf(replaced)}, which the cluster no longer has at ${plural(replaced.length, 'that address', 'those addresses')}. It runs on ${namesOf(current)}. To restore those members instead, use \`${flagFor(current)}\`.${one}${recover}`,
     ];
   }
   const responds = (member: ListedVoter): boolean =>

@@ -10,6 +10,7 @@ import { hex } from '../../etcd/ids.ts';
 import { identifyProcessUsing, type UsingProcess } from '../../data-dir/in-use.ts';
 import { historyBroken } from '../../mvcc/errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
+import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import type { SnapshotSummary } from '../build/snapshot-summary.ts';
@@ -214,7 +215,7 @@ function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, e
   // A plan says how to get a binary instead.
   if (etcd.kind === 'missing' && unapplied > 0 && !options.planned) {
     const { reason, release } = etcd.noEtcd;
-    const entries = unapplied === 1 ? 'RAFT LOG ENTRY IS' : `${unapplied} RAFT LOG ENTRIES ARE`;
+    const entries = plural(unapplied, 'RAFT LOG ENTRY IS', `${unapplied} RAFT LOG ENTRIES ARE`);
     notes.push(
       `THE LAST ${entries} MISSING, because ${reason}. Writes that clients rely on may be lost. To restore them too, ${howToSupplyEtcd(options, release)}`,
     );

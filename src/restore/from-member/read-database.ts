@@ -5,6 +5,7 @@ import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
+import { plural } from '../../util/plural.ts';
 import { databaseOf, readSnapshot } from '../../verify/read-snapshot.ts';
 import { createDatabaseFile } from '../build/database/file.ts';
 import { scanDatabaseFile } from '../build/database/measure.ts';
@@ -54,7 +55,7 @@ export async function applyToCopy(
   { signal, progress }: SourceContext,
 ): Promise<string> {
   const dataDir = await mkdtemp(join(scratch, 'data-'));
-  const message = `etcd ${etcd.version} is applying the last ${log.entries.length === 1 ? 'raft log entry' : `${log.entries.length} Raft log entries`} from ${path}`;
+  const message = `etcd ${etcd.version} is applying the last ${plural(log.entries.length, 'raft log entry', `${log.entries.length} Raft log entries`)} from ${path}`;
   progress({ step: 'build', message });
   const point = { index: BigInt(applied.index), term: BigInt(applied.term) };
   const copy = await makeScratchMember({ dataDir, database, applied: point, log, minor: etcd.minor, signal });

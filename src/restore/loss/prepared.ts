@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import type { JobContext } from '../../context.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { plural } from '../../util/plural.ts';
 import type { LossAccount, Omission } from './account/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { readAccount } from './compare.ts';
@@ -44,7 +45,7 @@ export function raftLogLossOf({ survivor }: PreparedRestore, { inPod = false } =
   const { log, lostEntries, noEtcd } = survivor;
   const messages = [...(log?.warnings ?? [])];
   if (lostEntries > 0 && noEtcd !== undefined) {
-    const entries = lostEntries === 1 ? 'raft log entry' : `${lostEntries} raft log entries`;
+    const entries = plural(lostEntries, 'raft log entry', `${lostEntries} raft log entries`);
     const fix = inPod ? 'give the StatefulSet an image with etcd' : 'add --etcd with an etcd binary';
     messages.push(`the last ${entries}, because ${noEtcd.reason}. To keep them, ${fix} of the same release`);
   }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path/posix';
 import { PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
+import { plural } from '../../util/plural.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer } from './configure.ts';
@@ -216,7 +217,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
         ...access,
       ),
     ],
-    answer: `"restored: ${members.length === 1 ? 'the member' : `all ${members.length} members`} of cluster ...", and exit code 0`,
+    answer: `"restored: ${plural(members.length, 'the member', `all ${members.length} members`)} of cluster ...", and exit code 0`,
     notes: [
       ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
       ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),

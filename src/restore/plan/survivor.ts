@@ -2,6 +2,7 @@
  * Adapts the restore plan for a snapshot file to a member's data directory. The file does not exist yet: it is written
  * after the member has been stopped, and only then copied to the other hosts. This module is pure.
  */
+import { count } from '../../util/plural.ts';
 import { ANY_ETCD, type BinarySupply, SAVED_DATA, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { STAGING_DIR } from '../build/paths.ts';
@@ -131,7 +132,7 @@ function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[
 function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, etcd: named }: PlannedSurvivor): PlanStep {
   // With --etcd, the export fails instead of omitting the end of the log.
   const etcd = noEtcd !== undefined ? binaryIn(noEtcd) : etcdOrigin === undefined ? named : ANY_ETCD;
-  const lost = lostEntries === 0 ? '' : `: currently ${lostEntries === 1 ? '1 raft log entry' : `${lostEntries} raft log entries`}`;
+  const lost = lostEntries === 0 ? '' : `: currently ${count(lostEntries, 'raft log entry', 'raft log entries')}`;
   const args = [
     'etcd-warden',
     'export',

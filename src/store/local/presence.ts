@@ -7,6 +7,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/object-keys.ts';
+import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { StoreNote } from '../types.ts';
@@ -67,7 +68,7 @@ export function startPresence(
 
   function missing(how: string, { manifests, covered }: Pick<StoreState, 'manifests' | 'covered'>): WardenError {
     const newest = manifests.at(-1)!;
-    const backups = manifests.length === 1 ? 'the backup' : `${manifests.length} backups, of which the newest is`;
+    const backups = plural(manifests.length, 'the backup', `${manifests.length} backups, of which the newest is`);
     const held = isManifest(newest) ? `${backups} ${idOf(newest)}` : newest;
     const below = covered.length === 0 ? '' : '; the mount point hides older backups';
     return new WardenError('store-missing', `${path} ${how}: it held ${held}${below}`, {

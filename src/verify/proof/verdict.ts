@@ -10,6 +10,7 @@ import { hex } from '../../etcd/ids.ts';
 import { hashTimeoutMs } from '../../etcd/hashkv/member-hash.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { plural } from '../../util/plural.ts';
 import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './hash-requests.ts';
 import type { ProofPlan } from './policy.ts';
 
@@ -207,7 +208,7 @@ async function confirm(
   if (confirmed.length === 0)
     return { confirmed, reason: `${labels(differing)} seemed to have ${than} at revision ${before}, but ${message}` };
   const at = revision === before ? `revision ${revision}` : `revisions ${before} and ${revision}`;
-  return { confirmed, reason: `${labels(confirmed)} ${confirmed.length === 1 ? 'has' : 'have'} ${than} at ${at}` };
+  return { confirmed, reason: `${labels(confirmed)} ${plural(confirmed.length, 'has', 'have')} ${than} at ${at}` };
 }
 
 function proofOf({ revision }: ProofSubject, agreeing: readonly HashResponse[]): Proof {

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { WardenError, usageError } from '../../../errors.ts';
+import { count } from '../../../util/plural.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
@@ -26,7 +27,7 @@ export const definition = defineCommand({
         hint: 'backups to this store already work for this user; if another user takes them, add its --state-dir',
       });
     const { manifests } = before;
-    const backups = manifests.length === 1 ? '1 earlier backup is' : `${manifests.length} earlier backups are`;
+    const backups = count(manifests.length, 'earlier backup is', 'earlier backups are');
     const contents = manifests.some(isManifest) ? backups : 'its earlier contents are';
     return {
       json: { path, forgotten: manifests },

@@ -3,13 +3,14 @@ import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
+import { count, plural } from '../../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
 import { ACCEPT_CLUSTER, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
 import { hintLine } from '../../output/hint.ts';
-import { count, indented, type Text } from '../../output/text.ts';
+import { indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
@@ -166,7 +167,7 @@ export function backupText(result: BackupResult, newStores: readonly string[]): 
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
         result.files !== undefined &&
-          `${result.files.count} ${result.files.count === 1 ? 'file or directory' : 'files and directories'} from this host stored with the backup`,
+          `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
         keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
         // The proof line already explains why there is no proof.
         result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
@@ -185,5 +186,5 @@ function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
   const keys = keyCount === undefined ? '' : `${count(keyCount, 'key')}, `;
   if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was queried'}`;
   const took = stall?.longestMs === undefined ? '' : ` (${formatDurationShort(Math.max(1, stall.longestMs))})`;
-  return `${keys}proved: the hash matches ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
+  return `${keys}proved: the hash matches ${plural(proof.members.length, 'member')} ${proof.members.join(', ')}${took}`;
 }

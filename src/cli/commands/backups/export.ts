@@ -2,6 +2,7 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import { sourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
+import { count } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
@@ -9,7 +10,6 @@ import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAG
 import { revisionOption } from '../../options.ts';
 import { nullable } from '../../output/json.ts';
 import { printNote } from '../../output/terminal.ts';
-import { count } from '../../output/text.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 
@@ -205,7 +205,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
         text: [
           `saved ${count(files, 'file')} of ${backup.id} from ${archive.store} to ${directory}: ${formatBytes(bytes)}, verified`,
           notOwned > 0 &&
-            `the owner of ${notOwned} ${notOwned === 1 ? 'file or directory' : 'files and directories'} could not be set: run this command as root`,
+            `the owner of ${count(notOwned, 'file or directory', 'files and directories')} could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
             `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options.keepSetuid === true ? '' : ', or export the files with --keep-setuid'}`,
           'compare the files with those on the host before you copy them into place: some are specific to one host',

@@ -1,5 +1,6 @@
 import type { PruneLine, PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { ChangesLine } from '../../../changes/remove-segments.ts';
+import { count } from '../../../util/plural.ts';
 import { formatBytes, formatDuration } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
@@ -7,7 +8,7 @@ import { RETENTION_FLAGS, YES } from '../../flags.ts';
 import { withWarnings } from '../../output/json.ts';
 import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
-import { count, type Text } from '../../output/text.ts';
+import type { Text } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
 import { defineCommand, type Invocation } from '../../command.ts';
 

@@ -1,11 +1,12 @@
 import type { UnsignedBackup } from '../../../catalog/signing/sign-existing.ts';
 import { usageError, WardenError } from '../../../errors.ts';
+import { count } from '../../../util/plural.ts';
 import { command } from '../../../util/quote.ts';
 import { FACT_EXIT_CODES, factContext } from '../../facts.ts';
 import { YES } from '../../flags.ts';
 import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
-import { count, labelled, render } from '../../output/text.ts';
+import { labelled, render } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 

@@ -1,4 +1,5 @@
 /** The one account of the writes that a command gives up when it keeps one history. */
+import { count } from '../../../util/plural.ts';
 import type { GivenUp, History, LossAccount, Omission, OtherHistory } from './types.ts';
 
 /** An etcd without any write is at this revision. */
@@ -77,7 +78,7 @@ function surplusOf(kept: History, other: OtherHistory): Surplus | undefined {
 /** @param shared the last revision that the kept data has too */
 function surplusAfter(shared: bigint, other: OtherHistory, revision: bigint): Surplus | undefined {
   const { unapplied = 0 } = other;
-  const entries = `${unapplied} raft log ${unapplied === 1 ? 'entry' : 'entries'}`;
+  const entries = count(unapplied, 'raft log entry', 'raft log entries');
   if (revision > shared) {
     const ofLog = unapplied === 0 ? '' : `, and ${entries} after that`;
     return { certainty: 'lost', after: shared, message: `the writes of ${rangeText(shared, revision)} in ${labelOf(other)}${ofLog}` };

@@ -5,6 +5,7 @@ import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
 import { WHERE_PHRASES } from '../../../step.ts';
+import { plural } from '../../../util/plural.ts';
 import { step } from '../step.ts';
 import { restartCaches } from '../steps.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
@@ -241,7 +242,7 @@ function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...args: re
     title: 'check the restored cluster',
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: KUBECTL_HOST,
-    answer: `"restored: ${pods.members.length === 1 ? 'the member' : `all ${pods.members.length} members`} of cluster ..."`,
+    answer: `"restored: ${plural(pods.members.length, 'the member', `all ${pods.members.length} members`)} of cluster ..."`,
   };
   const job = jobs.find((each) => each.step === 'check');
   if (job === undefined) {

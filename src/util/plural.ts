@@ -1,0 +1,16 @@
+/** Makes words agree with a number. */
+
+/** Returns `key` for 1, and otherwise `keys`. Irregular nouns, verbs and phrases give both forms. */
+export function plural(number: number | bigint, one: string, many = `${one}s`): string {
+  return Number(number) === 1 ? one : many;
+}
+
+/** Returns `1 key` or `3 keys`. */
+export function count(number: number | bigint, one: string, many?: string): string {
+  return `${number} ${plural(number, one, many)}`;
+}
+
+/** Returns `once`, `twice` or `3 times`. */
+export function times(number: number): string {
+  return number === 2 ? 'twice' : plural(number, 'once', `${number} times`);
+}
