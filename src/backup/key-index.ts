@@ -19,7 +19,7 @@ import type { Backup } from '../catalog/types.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
+import { asError, errorDetails, type ErrorDetails, refused, WardenError } from '../errors.ts';
 import { dataKey, indexKey } from '../format/object-keys.ts';
 import type { Manifest } from '../format/types.ts';
 import { buildKeyIndex } from '../inspect/index/build.ts';
@@ -279,7 +279,7 @@ async function withIndex<Result>(
   const encrypted = manifest.stored.encryption === 'age';
   if (encrypted && to.recipients.length === 0) {
     const message = `cannot build the key index of ${id}: the backup is encrypted, and no recipients are configured`;
-    throw new WardenError('refused', message, { hint: 'set encryption.recipients: an unencrypted index would expose every key' });
+    throw refused(message, 'set encryption.recipients: an unencrypted index would expose every key');
   }
   const writer = await createArchiveWriter({
     spoolPath: join(await prepareSpoolDirectory(to.stores, context.config.stateDir), temporaryName()),

@@ -2,7 +2,7 @@
 import { lstat, mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { formatBytes } from '../util/units.ts';
-import { asError, WardenError } from '../errors.ts';
+import { asError, refused, WardenError } from '../errors.ts';
 import { command } from '../util/quote.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
@@ -133,13 +133,13 @@ export async function moveData(
 ): Promise<string[]> {
   const { dataDir, walDir } = paths;
   const usedBy = await findProcessUsing([join(dataDir, 'member', 'snap'), walDirectoryOf(paths)], signal);
-  if (usedBy !== undefined) throw new WardenError('refused', `${dataDir} is in use: ${usedBy}`, { hint: 'stop that etcd process first' });
+  if (usedBy !== undefined) throw refused(`${dataDir} is in use: ${usedBy}`, 'stop that etcd process first');
   const hint = 'nothing was deleted. Move the data manually, then rerun the command';
   const isShared = (await findStayingNames(dataDir, needed)).length > 0;
   const obstacle = (await findMoveObstacle(dataDir, isShared)) ?? (await findTrapped(paths, needed))?.message;
-  if (obstacle !== undefined) throw new WardenError('refused', obstacle, { hint: 'nothing was moved or deleted' });
+  if (obstacle !== undefined) throw refused(obstacle, 'nothing was moved or deleted');
   const walObstacle = walDir === undefined ? undefined : await findNewWalObstacle(walDir);
-  if (walObstacle !== undefined) throw new WardenError('refused', walObstacle.message, { hint: walObstacle.hint });
+  if (walObstacle !== undefined) throw refused(walObstacle.message, walObstacle.hint);
   return onDisk(`cannot move the old data in ${dataDir}`, hint, signal, async () => [
     ...(await moveDirectory(dataDir, () => listIfNotEmpty(dataDir, 'member'), { stamp, isShared }, signal)),
     // The WAL moves last, because it identifies the data.

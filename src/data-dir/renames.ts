@@ -6,7 +6,7 @@ import type { Stats } from 'node:fs';
 import { link, lstat, mkdir, rename, rmdir, stat, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
-import { asError, WardenError } from '../errors.ts';
+import { asError, refused, WardenError } from '../errors.ts';
 import { syncDirectory } from '../store/local/directories.ts';
 import { findUnusedName } from './files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
@@ -126,7 +126,8 @@ export class Renames {
 }
 
 export function concurrentChangeError(path: string, operation: string): WardenError {
-  return new WardenError('refused', `${path} was changed while ${operation}`, {
-    hint: 'another command or an etcd process wrote there: stop it, then rerun the command',
-  });
+  return refused(
+    `${path} was changed while ${operation}`,
+    'another command or an etcd process wrote there: stop it, then rerun the command',
+  );
 }

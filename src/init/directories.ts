@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { changeOwner } from '../data-dir/owner.ts';
 import { command } from '../util/quote.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
@@ -48,9 +48,10 @@ export async function requireUsableDirectory(path: string): Promise<void> {
   if (found.uid === 0 && foreign === undefined) return;
   const example = foreign === undefined ? '' : ` (it has ${foreign})`;
   const fix = [...(user === undefined ? [command(...ADD_USER)] : []), command('chown', '-R', `${USER}:`, path)].join(' && ');
-  throw new WardenError('refused', `${path} is not empty${example} and belongs to uid ${found.uid}, so the service could not write there`, {
-    hint: `choose a new directory such as ${join(path, USER)}. If it holds only backups of etcd-warden, run \`${fix}\``,
-  });
+  throw refused(
+    `${path} is not empty${example} and belongs to uid ${found.uid}, so the service could not write there`,
+    `choose a new directory such as ${join(path, USER)}. If it holds only backups of etcd-warden, run \`${fix}\``,
+  );
 }
 
 /** Creates the static user too, unless it exists. */

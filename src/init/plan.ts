@@ -6,7 +6,7 @@ import { mergeGiven } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { usageError, WardenError } from '../errors.ts';
+import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
@@ -162,9 +162,7 @@ async function addDiskSettings(
   const warnings: string[] = [];
   for (const path of paths)
     if (dataDir !== undefined && `${await resolveLinks(path)}/`.startsWith(`${await resolveLinks(dataDir)}/`))
-      throw new WardenError('refused', `the store ${path} is inside etcd's data directory ${dataDir}`, {
-        hint: 'choose a directory outside it',
-      });
+      throw refused(`the store ${path} is inside etcd's data directory ${dataDir}`, 'choose a directory outside it');
   if (paths.length === stores.length) {
     warnings.push('unless the store is a network share, the backups are lost with this host: add a bucket (docs/stores.md)');
     if (view.members.length > 1)
@@ -196,9 +194,10 @@ async function readExisting(others: readonly NewFile[], configuration: NewFile):
   const states = await Promise.all(files.map(async (file) => (file === configuration && movesExample ? 'missing' : readState(file))));
   const different = files.filter((_, index) => states[index] === 'different').map(({ path }) => path);
   if (different.length > 0)
-    throw new WardenError('refused', `init overwrites nothing, and these files have other content: ${different.join(', ')}`, {
-      hint: `edit them, or move them aside and run init again: \`${different.map((path) => command('mv', '--backup=numbered', path, `${path}.old`)).join(' && ')}\``,
-    });
+    throw refused(
+      `init overwrites nothing, and these files have other content: ${different.join(', ')}`,
+      `edit them, or move them aside and run init again: \`${different.map((path) => command('mv', '--backup=numbered', path, `${path}.old`)).join(' && ')}\``,
+    );
   return {
     files: files.map((file, index) => ({ ...file, exists: states[index] === 'same' })),
     movesExampleTo: movesExample ? aside : undefined,

@@ -5,7 +5,7 @@ import { selectFiles } from '../backup/files/selection.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
-import { WardenError } from '../errors.ts';
+import { refused, type WardenError } from '../errors.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
@@ -126,7 +126,7 @@ function writableDirectoriesOf(draft: Draft, config: Config, { drill, changes }:
 
 function dynamicUserError([directory]: readonly string[]): WardenError {
   const message = `${directory} needs a static user, but the service is running with a dynamic one of the same name`;
-  return new WardenError('refused', message, { hint: 'run `systemctl stop etcd-warden`, then init again' });
+  return refused(message, 'run `systemctl stop etcd-warden`, then init again');
 }
 
 /** Returns the source files of the new and the existing credentials, by name. */

@@ -7,7 +7,7 @@ import { sasPeriod } from '../config/formats/azure-secrets.ts';
 import { azureEndpoint } from '../config/formats/store-address.ts';
 import type { Environment } from '../config/load/given-values.ts';
 import type { AzureStoreConfig, S3StoreConfig, StoreConfig } from '../config/types.ts';
-import { WardenError } from '../errors.ts';
+import { refused, type WardenError } from '../errors.ts';
 import type { Draft } from './draft.ts';
 
 const NETWORK_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]);
@@ -97,7 +97,5 @@ async function addAzure(draft: Draft, store: AzureStoreConfig, env: Environment,
 }
 
 function unusable(source: string, hint: string): WardenError {
-  return new WardenError('refused', `the service cannot use the credentials from ${source}: they expire, or work only in this shell`, {
-    hint,
-  });
+  return refused(`the service cannot use the credentials from ${source}: they expire, or work only in this shell`, hint);
 }

@@ -6,7 +6,7 @@ import type { Backup, Catalog } from '../catalog/types.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { JobContext } from '../context.ts';
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
@@ -76,11 +76,8 @@ export async function checkExistingStores(cluster: string, identity: IdentitySou
     return (await loadCatalog(stores, cluster, context)).backups.find(({ manifest }) => manifest.stored.encryption === 'age');
   });
   if (encrypted === undefined) return;
-  throw new WardenError(
-    'refused',
+  throw refused(
     `the store has encrypted backups of ${cluster}, such as ${encrypted.id}, and new ones need the same key`,
-    {
-      hint: `add --identity-file with ${credentialStorePath(IDENTITY)} of the host that took them. For another cluster, add --cluster NAME`,
-    },
+    `add --identity-file with ${credentialStorePath(IDENTITY)} of the host that took them. For another cluster, add --cluster NAME`,
   );
 }

@@ -2,7 +2,7 @@
  * Finds the objects that a delete or an overwrite has hidden in a store with versioning. etcd-warden never overwrites an
  * object, so its oldest version is the one that etcd-warden wrote.
  */
-import { WardenError } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { DAMAGE_MARK_SUFFIX } from '../format/object-keys.ts';
 import { compareKeys } from './keys.ts';
 import type { ObjectInfo, ObjectVersion, Store, Versions } from './types.ts';
@@ -23,9 +23,7 @@ export async function readOriginals(versions: Versions, prefix: string, signal: 
     if (newer === undefined || !isSameContent(newer, older) || (newer.state === 'soft-deleted' && older.state !== 'soft-deleted'))
       originals.set(older.key, older);
     if (originals.size > MAX_OBJECTS)
-      throw new WardenError('refused', `the store has versions of more than ${MAX_OBJECTS} objects`, {
-        hint: 'name a cluster with --cluster',
-      });
+      throw refused(`the store has versions of more than ${MAX_OBJECTS} objects`, 'name a cluster with --cluster');
   }
   return originals;
 }

@@ -7,7 +7,7 @@ import { chmod, lchown, lstat, lutimes, mkdir, open, realpath, rename, symlink, 
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import type { TarEntry } from '../../archive/tar.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { READ_LIMITS } from './read.ts';
 
@@ -195,5 +195,5 @@ async function guard<T>(operation: string, path: string, act: () => Promise<T>):
 }
 
 function refusal(message: string, hint = 'nothing was written'): WardenError {
-  return new WardenError('refused', message, { hint });
+  return refused(message, hint);
 }

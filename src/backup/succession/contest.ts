@@ -3,7 +3,7 @@
  * is that the old cluster has a leader, and that a majority of its voters have been running since before the recovery.
  * Uptimes are compared, not timestamps, because the hosts' clocks may differ.
  */
-import { WardenError } from '../../errors.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
 import type { Store } from '../../store/types.ts';
@@ -69,16 +69,16 @@ export async function findJoinRefusal(
   const winner = winnerOf(merged);
   if (winner === predecessor) {
     const why = withdrawn === true ? 'was undone' : `was overruled: an operator accepted the old cluster ${predecessor}`;
-    return new WardenError('refused', `the recovery on ${host} ${why}`, {
-      hint: `keep this member as it is, and run \`etcd-warden recover --undo\` on the hosts of cluster ${successor}`,
-    });
+    return refused(
+      `the recovery on ${host} ${why}`,
+      `keep this member as it is, and run \`etcd-warden recover --undo\` on the hosts of cluster ${successor}`,
+    );
   }
   const kept = winner === undefined || (choice === undefined && (await probeKeptQuorum(access, merged, memberResponses, context)));
   if (kept === false) return undefined;
-  return new WardenError(
-    'refused',
+  return refused(
     `the old cluster ${predecessor} ${kept === true ? 'kept' : 'may have kept'} its quorum during the recovery on ${host}, so the recovery may have been the mistake`,
-    { hint: '`etcd-warden doctor` shows the writes of both clusters. Run `etcd-warden accept-cluster` on a host of the one to keep' },
+    '`etcd-warden doctor` shows the writes of both clusters. Run `etcd-warden accept-cluster` on a host of the one to keep',
   );
 }
 

@@ -1,6 +1,6 @@
 /** Keeps `member replace` from taking the recovered or the surviving cluster for a member that was started by mistake. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { StoresContext } from './in-stores.ts';
 import { peekSuccessionState } from './peek.ts';
@@ -15,11 +15,7 @@ export async function refuseBesideSuccessor(cluster: ClusterConfig, view: Cluste
   if (dispute !== undefined) {
     const { clusterId, members } = dispute.rival;
     const rival = `cluster ${clusterId} on ${members.map(({ name }) => name).join(', ')}`;
-    throw new WardenError(
-      'refused',
-      `${rival} may be the real cluster, so a replacement in cluster ${state.clusterId} could destroy its data`,
-      { hint: HINT },
-    );
+    throw refused(`${rival} may be the real cluster, so a replacement in cluster ${state.clusterId} could destroy its data`, HINT);
   }
   const verdict = successionVerdictOf(state);
   if (verdict.kind === 'settled' && verdict.winner === state.clusterId) return;
@@ -27,5 +23,5 @@ export async function refuseBesideSuccessor(cluster: ClusterConfig, view: Cluste
   const isPredecessor = state.records.some(({ predecessor }) => predecessor === state.clusterId);
   if (verdict.kind === 'contested' && !isPredecessor && view.strays.every(({ clusterId }) => clusterId === view.clusterId)) return;
   const why = verdict.kind === 'settled' ? `is superseded by cluster ${verdict.winner}` : 'is one side of a contested recovery';
-  throw new WardenError('refused', `cluster ${state.clusterId} ${why}, so a replacement could destroy the recovered data`, { hint: HINT });
+  throw refused(`cluster ${state.clusterId} ${why}, so a replacement could destroy the recovered data`, HINT);
 }

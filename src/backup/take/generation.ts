@@ -7,7 +7,7 @@ import { newestAcceptedBackup } from '../../catalog/eligible.ts';
 import type { Comparison } from '../../catalog/history/fingerprints.ts';
 import { announcedRestore, detectGeneration, generationFor } from '../../catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { newLineage, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
@@ -122,9 +122,10 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
   if (request.onNewGeneration === 'refuse' && !request.acceptCluster) {
     const accepted = newestAcceptedBackup(catalog);
     const wayBack = accepted === undefined ? '' : `if it has lost its data, ${howToRecover(accepted.id)}; `;
-    throw new WardenError('refused', `cluster ${request.cluster} does not match its earlier backups: ${reason}`, {
-      hint: `${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
-    });
+    throw refused(
+      `cluster ${request.cluster} does not match its earlier backups: ${reason}`,
+      `${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
+    );
   }
   return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };
 }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { currentGeneration, generationFor } from '../../catalog/history/generations.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { CLONE_REMEDY, describeClone } from '../inventory/mismatch.ts';
@@ -46,5 +46,5 @@ async function refuseClone({ request, access, context }: BackupRun, catalog: Cat
   const original = await findRunningOriginal(catalog, { view, access }, context.signal);
   if (original === undefined) return;
   const message = `this cluster is a clone: the cluster that is backed up as ${catalog.cluster} is still running at ${original}`;
-  throw new WardenError('refused', message, { hint });
+  throw refused(message, hint);
 }

@@ -2,7 +2,7 @@
  * An etcd that has lost its volumes starts empty, and the next scheduled backup stores that. Such a backup is intact,
  * but restoring it brings nothing back. Pure.
  */
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
@@ -73,9 +73,10 @@ export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluste
   // A member that kept its data is still the newest source, even if the others have started empty.
   if (survivor !== undefined && !mayBeEmptied(survivor, loss)) return;
   const accept = command('etcd-warden', 'accept-cluster', '--cluster', catalog.cluster);
-  throw new WardenError('refused', `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`, {
-    hint: `to get the data back, rerun the command with ${loss.lastWithData.id} instead of --latest or latest. If you emptied the cluster on purpose, run \`${accept}\``,
-  });
+  throw refused(
+    `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`,
+    `to get the data back, rerun the command with ${loss.lastWithData.id} instead of --latest or latest. If you emptied the cluster on purpose, run \`${accept}\``,
+  );
 }
 
 interface Survivor {

@@ -1,5 +1,5 @@
 /** Watches all keys through one member until the stream ends. It never reconnects, because only the caller knows where to resume. */
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { explainCall, interruption } from './call-errors.ts';
 import { credentialsOf } from './credentials.ts';
 import { isProxyList, type MemberClient, withMember } from './member-client.ts';
@@ -55,9 +55,10 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
     const mayBeProxy =
       isProxyList(members) || (members.length > 0 && !members.some(({ clientUrls }) => clientUrls.includes(client.endpoint)));
     if (mayBeProxy && (await client.isNamespaced(signal)))
-      throw new WardenError('refused', `${client.endpoint} is an etcd grpc-proxy with --namespace, which hides and renames keys`, {
-        hint: 'set endpoints to the members, or to a proxy without --namespace',
-      });
+      throw refused(
+        `${client.endpoint} is an etcd grpc-proxy with --namespace, which hides and renames keys`,
+        'set endpoints to the members, or to a proxy without --namespace',
+      );
     if (isProxyList(members) || (await watch(access, options, undefined)) === 'proxy') await watch(access, options, client);
   });
 }

@@ -1,6 +1,6 @@
 /** Renders stored Kubernetes objects as manifests. Only one batch of objects is in memory at a time. */
 import { collectGarbage } from '../../archive/free-memory.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { type Manifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
@@ -27,9 +27,7 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
   const name = displayKey(key);
   switch (result.kind) {
     case 'secret':
-      throw new WardenError('refused', `${name} is a secret, and a manifest with a masked value would destroy it`, {
-        hint: 'add --show-secrets to print it',
-      });
+      throw refused(`${name} is a secret, and a manifest with a masked value would destroy it`, 'add --show-secrets to print it');
     case 'sealed':
       throw new WardenError(
         'nothing-found',

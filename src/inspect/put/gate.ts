@@ -1,6 +1,6 @@
 /** Safety checks and warnings before keys are put back to a cluster. */
 import type { Backup } from '../../catalog/types.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { plural } from '../../util/plural.ts';
@@ -20,21 +20,17 @@ export function clusterProblem(view: ClusterView, backup: Backup | undefined, { 
   if (!view.quorum)
     return new WardenError('no-quorum', `cluster ${live} has no quorum and accepts no writes`, { hint: 'see `etcd-warden status`' });
   if (view.proxy?.namespaced === true)
-    return new WardenError(
-      'refused',
+    return refused(
       `${view.proxy.endpoint} is an etcd grpc-proxy with --namespace, which would add its prefix to the keys`,
-      {
-        hint: 'specify members, or a proxy without --namespace, with --endpoints',
-      },
+      'specify members, or a proxy without --namespace, with --endpoints',
     );
   if (view.alarms.some(({ type }) => type === 'CORRUPT'))
-    return new WardenError('refused', 'the etcd CORRUPT alarm is active: the members have diverged, so new writes may be lost', {
-      hint: 'replace the corrupt member, then disarm the alarm',
-    });
+    return refused(
+      'the etcd CORRUPT alarm is active: the members have diverged, so new writes may be lost',
+      'replace the corrupt member, then disarm the alarm',
+    );
   if (view.alarms.some(({ type }) => type === 'NOSPACE'))
-    return new WardenError('refused', 'the etcd NOSPACE alarm is active: etcd accepts no writes', {
-      hint: 'compact, defragment and disarm the alarm first',
-    });
+    return refused('the etcd NOSPACE alarm is active: etcd accepts no writes', 'compact, defragment and disarm the alarm first');
   const from = clusterOfBackup(backup);
   if (from === undefined || from === live || acceptCluster) return undefined;
   return new WardenError('refused', differentClusters(from, live), {
@@ -49,20 +45,18 @@ export function historyProblem(
   { acceptCluster }: Permissions,
 ): WardenError | undefined {
   if (same.kind !== 'other' || acceptCluster || clusterOfBackup(backup) === undefined) return undefined;
-  return new WardenError(
-    'refused',
+  return refused(
     `${name} and the endpoints have the same cluster ID but belong to different etcd clusters: ${same.why}`,
-    {
-      hint: 'check --endpoints; if they are correct, add --accept-cluster',
-    },
+    'check --endpoints; if they are correct, add --accept-cluster',
   );
 }
 
 export function keysProblem({ kubernetes: { keys } }: PutPlan, { kubernetes }: Permissions): WardenError | undefined {
   if (keys === 0 || kubernetes) return undefined;
-  return new WardenError('refused', `${plural(keys, 'a key belongs', `${keys} keys belong`)} to a Kubernetes API server`, {
-    hint: `${KUBERNETES}; to put ${plural(keys, 'it', 'them')} anyway, add --kubernetes`,
-  });
+  return refused(
+    `${plural(keys, 'a key belongs', `${keys} keys belong`)} to a Kubernetes API server`,
+    `${KUBERNETES}; to put ${plural(keys, 'it', 'them')} anyway, add --kubernetes`,
+  );
 }
 
 /** The manifest of an imported snapshot has cluster ID 0. */

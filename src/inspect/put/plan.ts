@@ -1,5 +1,5 @@
 /** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import type { KeysClient, LiveKey } from '../../etcd/kv/keys-client.ts';
 import { keyText } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
@@ -62,9 +62,10 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
       return;
     }
     if (changes.length >= maxChanges) {
-      throw new WardenError('refused', `more than ${maxChanges} keys would change`, {
-        hint: 'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
-      });
+      throw refused(
+        `more than ${maxChanges} keys would change`,
+        'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
+      );
     }
     if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'expiredLeases' : 'omittedLeases'] += 1;
     if (isKubernetesKey(entry.key, value)) plan.kubernetes.keys += 1;

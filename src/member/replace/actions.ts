@@ -5,7 +5,7 @@ import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, refused, WardenError } from '../../errors.ts';
 import { interruption } from '../../etcd/client/call-errors.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -253,9 +253,7 @@ async function waitUntilConfigured(settings: JoinSettings, manager: LocalService
     if (text !== last) run.print(`${name} will not be started until you fix these settings, which etcd-warden cannot edit:\n\n${text}`);
     last = text;
     if (performance.now() > deadlineMs)
-      throw new WardenError('refused', `${name} was not started: ${faults.join('; ')}`, {
-        hint: 'fix the settings, and run the same command again',
-      });
+      throw refused(`${name} was not started: ${faults.join('; ')}`, 'fix the settings, and run the same command again');
     context.progress({ step: 'start', subject: name, message: `waiting until the settings of ${name} are correct` });
     await wait(name, run);
   }

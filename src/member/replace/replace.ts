@@ -1,6 +1,6 @@
 /** Implements `member replace`. */
 import type { JobContext } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, refused, WardenError } from '../../errors.ts';
 import { accessOf, accessThrough } from '../../etcd/client/access.ts';
 import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination/coordination.ts';
@@ -236,12 +236,9 @@ function refuseControlCharacters(state: ReplaceState): void {
   const name = nameOf(state);
   if (!/\p{Cc}/u.test(name)) return;
   const id = (old ?? fresh)?.id;
-  throw new WardenError(
-    'refused',
+  throw refused(
     `the member name ${JSON.stringify(name)} contains control characters, which could inject a line into the plan`,
-    {
-      hint: `remove the member by its ID, and add it with a different name: ${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}`,
-    },
+    `remove the member by its ID, and add it with a different name: ${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}`,
   );
 }
 

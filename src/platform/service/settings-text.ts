@@ -1,6 +1,6 @@
 /** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAMLMap, type YAMLSeq } from 'yaml';
-import { WardenError } from '../../errors.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import { configFileOf, SECTION_PREFIXES, type UsedSettings, valueOf, variableOf } from '../settings.ts';
 import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
 
@@ -25,9 +25,10 @@ export function isApplied(used: Pick<UsedSettings, 'settings'>, { flag, value }:
 }
 
 export function cannotSetError(where: string, { flag, value }: SettingChange): WardenError {
-  return new WardenError('refused', `cannot ${value === undefined ? 'remove' : 'set'} ${flag} in the settings of ${where}`, {
-    hint: 'give etcd its settings directly, not through a script; or follow `etcd-warden restore --latest --plan`',
-  });
+  return refused(
+    `cannot ${value === undefined ? 'remove' : 'set'} ${flag} in the settings of ${where}`,
+    'give etcd its settings directly, not through a script; or follow `etcd-warden restore --latest --plan`',
+  );
 }
 
 /** Each of these would make a member start a cluster of its own, or conflicts with `initial-cluster`. */
@@ -94,9 +95,10 @@ export function withConfigValue(text: string, { flag, value }: SettingChange): s
   if (document.errors.length > 0 || !isMap(root)) return text;
   const location = configKeyOf(flag);
   if (location === undefined)
-    throw new WardenError('refused', `etcd does not read ${flag} from its configuration file`, {
-      hint: 'to use it, give etcd all its settings as flags or environment variables',
-    });
+    throw refused(
+      `etcd does not read ${flag} from its configuration file`,
+      'to use it, give etcd all its settings as flags or environment variables',
+    );
   const map = location.section === undefined ? root : ensureSection(root, location.section);
   const typed = value === undefined ? undefined : document.createNode(configValueOf(flag, value));
   setEntry(map, location.key, typed);
@@ -112,7 +114,7 @@ function ensureSection(root: YAMLMap, name: string): YAMLMap {
   const present = entriesOf(root, name).at(-1)?.value;
   if (isMap(present) && present.anchor === undefined) return present;
   if (isMap(present) || isAlias(present))
-    throw new WardenError('refused', `${name} shares its settings through a YAML anchor`, { hint: 'edit the configuration file manually' });
+    throw refused(`${name} shares its settings through a YAML anchor`, 'edit the configuration file manually');
   const section = new YAMLMap();
   setEntry(root, name, section);
   return section;

@@ -1,6 +1,6 @@
 /** Runs etcd as a systemd unit. */
 import { rm } from 'node:fs/promises';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { exists, findWriteObstacle, writeEdit } from '../../data-dir/files.ts';
 import { isRoot } from '../../data-dir/owner.ts';
 import { command } from '../../util/quote.ts';
@@ -86,8 +86,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
     isStarted: (signal) => isUnitStarted(unit, signal),
     async readLaunch(signal) {
       const { next, defect } = (await readUnit(unit, '/', signal, { isEtcd: true })) ?? {};
-      if (next === undefined)
-        throw new WardenError('refused', `systemd has no unit ${unit} that starts etcd`, { hint: 'systemctl list-units "*etcd*"' });
+      if (next === undefined) throw refused(`systemd has no unit ${unit} that starts etcd`, 'systemctl list-units "*etcd*"');
       if (defect?.missingFile !== undefined)
         throw new WardenError('refused', `${defect.missingFile}, an environment file of ${unit}, is missing`);
       if (defect !== undefined)

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { duplexPair } from 'node:stream';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, refused } from '../../errors.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -31,7 +31,7 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   if (!endpoint.secure) return;
   const options = new TlsMaterial(tls).connectOptions(endpoint);
   const fail = (what: string, hint: string): never => {
-    throw new WardenError('refused', `after etcd starts, the connection to ${url} would fail: ${what}`, { hint });
+    throw refused(`after etcd starts, the connection to ${url} would fail: ${what}`, hint);
   };
   const { 'cert-file': certFile, 'trusted-ca-file': caFile } = launch.tlsFiles ?? {};
   const clientHint = `set --cert and --key (tls.certFile, tls.keyFile) to a valid client certificate${caFile === undefined ? '' : ` that is signed by ${caFile}`}`;

@@ -1,6 +1,6 @@
 /** Checks that this host has the images of its static pods, and pulls the missing ones. */
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import { fetchImageStatus, pullImage } from '../cri.ts';
 import { findSandboxImage } from './sandbox-image.ts';
 import type { KubeletFacts } from './types.ts';
@@ -37,9 +37,10 @@ async function pullMissing(socket: string, images: readonly string[], { signal, 
     progress({ step: 'look', message: `pulling ${image}` });
     const failure = await pullImage(socket, image, signal);
     if (failure !== undefined)
-      throw new WardenError('refused', `this host lacks the image ${image}, and cannot pull it: ${failure}`, {
-        hint: 'give the container runtime access to the registry, or import the image, such as with `ctr -n k8s.io images import FILE`. Then run the same command',
-      });
+      throw refused(
+        `this host lacks the image ${image}, and cannot pull it: ${failure}`,
+        'give the container runtime access to the registry, or import the image, such as with `ctr -n k8s.io images import FILE`. Then run the same command',
+      );
   }
   return [];
 }

@@ -2,7 +2,7 @@
 import { clusterIdsIn } from '../../catalog/history/successions.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { usageError, WardenError } from '../../errors.ts';
+import { refused, usageError, WardenError } from '../../errors.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
@@ -69,9 +69,10 @@ export async function planChoice(request: ChoiceRequest, context: JobContext): P
   const records = withWinner(known, winner, context.now(), request.reason);
   const instead = supersededBy(records, winner);
   if (instead !== undefined)
-    throw new WardenError('refused', `the recovery that created cluster ${winner} was undone`, {
-      hint: `cluster ${instead} counts; to replace it again, run \`etcd-warden recover\``,
-    });
+    throw refused(
+      `the recovery that created cluster ${winner} was undone`,
+      `cluster ${instead} counts; to replace it again, run \`etcd-warden recover\``,
+    );
 
   const sides = state?.sides ?? [];
   const loss = await readChoiceLoss({ winner, records: known, sides, access }, { stores, cluster, settings }, context);
@@ -118,9 +119,10 @@ function runningChoice(state: SuccessionState, access: ClusterAccess): string | 
   }
   if (verdict.kind === 'settled' && verdict.winner === clusterId) return undefined;
   const keep = command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
-  throw new WardenError('refused', `cluster ${clusterId} is superseded by cluster ${supersededBy(state.records, clusterId)}`, {
-    hint: `\`etcd-warden doctor\` shows how to join that cluster. To give it up and keep this one instead, run \`${keep}\``,
-  });
+  throw refused(
+    `cluster ${clusterId} is superseded by cluster ${supersededBy(state.records, clusterId)}`,
+    `\`etcd-warden doctor\` shows how to join that cluster. To give it up and keep this one instead, run \`${keep}\``,
+  );
 }
 
 /** etcdctl prints IDs in hex, and as decimal numbers in JSON. */

@@ -5,7 +5,7 @@ import { sourcesOf } from '../../catalog/copies.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, refused, WardenError } from '../../errors.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
 import { command } from '../../util/quote.ts';
@@ -85,9 +85,10 @@ export async function exportFile(
     };
     const { trailer, databaseBytes, databaseSha256 } = await readSnapshot(snapshot.file, path, take, context);
     if (!trailer)
-      throw new WardenError('refused', `${path} has no trailer, so nothing proves that its bytes are unchanged`, {
-        hint: 'restore it with `etcdutl snapshot restore --skip-hash-check`, or use `etcd-warden import`, which checks all data',
-      });
+      throw refused(
+        `${path} has no trailer, so nothing proves that its bytes are unchanged`,
+        'restore it with `etcdutl snapshot restore --skip-hash-check`, or use `etcd-warden import`, which checks all data',
+      );
     await take(databaseSha256);
     return { source: path, store: undefined, bytes: databaseBytes + databaseSha256.length, sha256: sha256.digest('hex') };
   } finally {

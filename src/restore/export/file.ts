@@ -6,7 +6,7 @@ import { constants } from 'node:fs';
 import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
 import type { ExportSink } from './backup.ts';
@@ -115,5 +115,5 @@ async function publish(part: string, path: string, force: boolean): Promise<void
 }
 
 function fileExistsError(path: string): WardenError {
-  return new WardenError('refused', `${path} exists`, { hint: 'specify a different file, or overwrite it with --force' });
+  return refused(`${path} exists`, 'specify a different file, or overwrite it with --force');
 }

@@ -1,7 +1,7 @@
 /** Resolves, validates and creates the root directory of a local store. */
 import { lstat, mkdir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from './errors.ts';
@@ -90,9 +90,7 @@ function refuseSystem(path: string, resolved: string): void {
     SYSTEM_DIRECTORIES.some((directory) => `${resolved}/`.startsWith(`${directory}/`)) && !`${resolved}/`.startsWith('/dev/shm/');
   if (!isSystem && !SHARED_DIRECTORIES.includes(resolved)) return;
   const resolvesTo = resolved === path ? '' : ` resolves to ${resolved}, which`;
-  throw new WardenError('refused', `${path}${resolvesTo} is a system directory`, {
-    hint: 'choose another directory, for example /var/backups/etcd',
-  });
+  throw refused(`${path}${resolvesTo} is a system directory`, 'choose another directory, for example /var/backups/etcd');
 }
 
 /** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */

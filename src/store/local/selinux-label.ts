@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 
 const CHCON_TIMEOUT_MS = 60_000;
 const SELINUX_MOUNT = '/sys/fs/selinux';
@@ -31,5 +31,5 @@ export async function copySelinuxLabel(
   });
   signal.throwIfAborted();
   if (failure === undefined) return;
-  throw new WardenError('refused', `cannot give ${path} the SELinux label of ${reference}: ${failure}`, { hint });
+  throw refused(`cannot give ${path} the SELinux label of ${reference}: ${failure}`, hint);
 }

@@ -7,7 +7,7 @@
  */
 import type { Bolt } from '../../../boltdb/bolt.ts';
 import type { NewEntry } from '../../../boltdb/write/sink.ts';
-import { WardenError } from '../../../errors.ts';
+import { refused } from '../../../errors.ts';
 import { notEtcd } from '../../../mvcc/errors.ts';
 import type { Head } from '../../../mvcc/head.ts';
 import { encodeRevision } from '../../../mvcc/revision.ts';
@@ -112,23 +112,17 @@ export async function requireStartable(
   ] as const) {
     const match = /^3\.(\d{1,6})\./.exec(version ?? '');
     if (match !== null && Number(match[1]) > Number(minor.slice(2)))
-      throw new WardenError(
-        'refused',
+      throw refused(
         `the snapshot's ${what} is ${version}, and etcd ${minor} is older: etcd does not support restoring to an older release`,
-        {
-          hint: `restore it for etcd 3.${match[1]}: --etcd-version 3.${match[1]}`,
-        },
+        `restore it for etcd 3.${match[1]}: --etcd-version 3.${match[1]}`,
       );
   }
   const corrupt = head.alarms.filter(({ type }) => type === 'CORRUPT');
   if (corrupt.length > 0 && !acceptSuspect && !isConfirmed(source)) {
     const members = corrupt.map(({ memberId }) => memberId.toString(16)).join(', ');
-    throw new WardenError(
-      'refused',
+    throw refused(
       `the CORRUPT alarm of member ${members} was active when the snapshot was taken: the members' data differed`,
-      {
-        hint: 'restore another backup; `--accept-suspect` restores this one anyway, without the alarm',
-      },
+      'restore another backup; `--accept-suspect` restores this one anyway, without the alarm',
     );
   }
 }
