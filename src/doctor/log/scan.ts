@@ -53,9 +53,15 @@ const SLOW_TEXT_END = 'ms) to execute';
 const REJECTION = 'rejected connection';
 const REJECTION_SAMPLE = 17;
 
+/** In capnslog's format, the message follows this separator. */
+const BAR = ' | ';
+const RAFT_PREFIX_LENGTH = 'raft2026/12/21 05:41:47 INFO: '.length;
+
+const CARRIAGE_RETURN = 13;
 const SPACE = 32;
 const QUOTE = 34;
 const BACKSLASH = 92;
+const LETTER_M = 109;
 
 function byFirst(prefixes: readonly string[]): ReadonlyMap<number, readonly string[]> {
   return Map.groupBy(prefixes, (prefix) => prefix.charCodeAt(0));
@@ -125,21 +131,29 @@ export class LineScanner {
     for (let start = from; start < to;) {
       const end = text.indexOf('\n', start);
       if (field < start) field = positionOf(text, 'msg', start);
+      const isJson = field < end;
+      if (!isJson && bar < start) bar = positionOf(text, BAR, start);
       this.#lines += 1;
-      let noise: boolean;
-      if (field < end) noise = isNoiseField(text, field);
-      else {
-        if (bar < start) bar = positionOf(text, ' | ', start);
-        noise = isNoiseText(text, start, bar, end);
-      }
-      if (noise && (this.#skipped += 1) % REJECTION_SAMPLE === 0) noise = !isRejection(text.slice(start, end));
-      if (!noise || this.#lines <= FIRST_LINES) this.#take(text.slice(start, Math.min(end, start + MAX_LINE_LENGTH)));
+
+      const isNoiseLine = isJson ? isNoiseField(text, field) : isNoiseText(text, start, bar, end);
+      if (isNoiseLine) this.#skipped += 1;
+      if (!isNoiseLine || this.#isSample(text, start, end)) this.#take(lineOf(text, start, end));
       last = start;
       start = end + 1;
     }
     // Copy the line, because a slice would keep the whole chunk in memory.
-    if (from < to) this.#last = Buffer.from(text.slice(last, Math.min(to - 1, last + MAX_LINE_LENGTH)), 'latin1').toString('latin1');
+    if (from < to) this.#last = Buffer.from(lineOf(text, last, to - 1), 'latin1').toString('latin1');
   }
+
+  /** Whether a line is reported although it is noise. */
+  #isSample(text: string, start: number, end: number): boolean {
+    if (this.#lines <= FIRST_LINES) return true;
+    return this.#skipped % REJECTION_SAMPLE === 0 && isRejection(text.slice(start, end));
+  }
+}
+
+function lineOf(text: string, start: number, end: number): string {
+  return text.slice(start, Math.min(end, start + MAX_LINE_LENGTH));
 }
 
 function isRejection(line: string): boolean {
@@ -153,22 +167,26 @@ function positionOf(text: string, marker: string, from: number): number {
 
 /** @param at the position of `msg` in `"msg":"` or, inside another JSON string, `\"msg\":\"`. A space can follow the colon. */
 function isNoiseField(text: string, at: number): boolean {
-  const escaped = text.charCodeAt(at + 3) === BACKSLASH;
-  if (!escaped && text.charCodeAt(at + 3) !== QUOTE) return false;
-  const value = at + (escaped ? 6 : 5);
-  const message = value + (text.charCodeAt(value) === SPACE ? 1 : 0) + (escaped ? 2 : 1);
+  const nameEnd = at + 'msg'.length;
+  const isEscaped = text.charCodeAt(nameEnd) === BACKSLASH;
+  if (!isEscaped && text.charCodeAt(nameEnd) !== QUOTE) return false;
+  const quoteLength = isEscaped ? 2 : 1;
+  const afterColon = nameEnd + quoteLength + 1;
+  const spaces = text.charCodeAt(afterColon) === SPACE ? 1 : 0;
+  const message = afterColon + spaces + quoteLength;
   if (!text.startsWith(SLOW, message)) return isNoise(text, message);
-  const took = text.slice(message + SLOW.length, message + SLOW.length + SLOW_GAP).search(/\d/);
-  return took !== -1 && isShort(text, message + SLOW.length + took);
+
+  const messageEnd = message + SLOW.length;
+  const took = text.slice(messageEnd, messageEnd + SLOW_GAP).search(/\d/);
+  return took !== -1 && isShort(text, messageEnd + took);
 }
 
-/** @param bar the position of capnslog's ` | ` separator */
+/** @param bar the position of the next {@link BAR} */
 function isNoiseText(text: string, start: number, bar: number, end: number): boolean {
-  // `raft2026/12/21 05:41:47 INFO: ` always has the same length.
-  if (text.startsWith('raft2', start)) return isNoise(text, start + 30);
+  if (text.startsWith('raft2', start)) return isNoise(text, start + RAFT_PREFIX_LENGTH);
   if (bar > end) return false;
-  const last = text.charCodeAt(end - 1) === 13 ? end - 1 : end;
-  return text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length) || isNoise(text, bar + 3);
+  const last = text.charCodeAt(end - 1) === CARRIAGE_RETURN ? end - 1 : end;
+  return text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length) || isNoise(text, bar + BAR.length);
 }
 
 function isNoise(text: string, at: number): boolean {
@@ -189,7 +207,7 @@ function isNoiseVote(text: string, at: number): boolean {
 function isShort(text: string, at: number): boolean {
   for (let index = at; index < at + 20; index += 1) {
     const code = text.charCodeAt(index);
-    if (code === QUOTE || code === BACKSLASH) return text.charCodeAt(index - 2) === 109;
+    if (code === QUOTE || code === BACKSLASH) return text.charCodeAt(index - 2) === LETTER_M;
   }
   return false;
 }
