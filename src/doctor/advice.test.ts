@@ -6,7 +6,8 @@ import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps, type AdviceFacts } from './advice.ts';
 import { evaluateMembers } from './members/evaluate.ts';
-import { isClusterDown, outageFinding } from './unreachable-cluster.ts';
+import { outageFinding } from './assessment/outage.ts';
+import { isClusterDown } from './unreachable-cluster.ts';
 import type { Finding } from './types.ts';
 
 const FLAGS = '--endpoints http://10.0.0.1:2379';

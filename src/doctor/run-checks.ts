@@ -19,7 +19,6 @@ import { members } from './checks/members.ts';
 import { loadCatalog, quota } from './checks/quota.ts';
 import { upgrade } from './checks/upgrade.ts';
 import { examineHost, type HostReport } from './host/examine.ts';
-import { withHost } from './host/symptoms.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
 import { verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
@@ -29,7 +28,7 @@ import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { assessStored } from '../backup/succession/with-catalog.ts';
 import type { SuccessionState } from '../backup/succession/types.ts';
-import { explainFindings } from './assessment/assess.ts';
+import { assessChecks } from './assessment/assess.ts';
 
 const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
 
@@ -72,7 +71,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const finish = async (reports: readonly CheckReport[], host: HostReport, checkContext: CheckContext): Promise<DoctorRun> => ({
     cluster: cluster.name,
     atMs: context.now().getTime(),
-    ...(await withAdvice(withHost(reports, host, checkContext), checkContext)),
+    ...(await withAdvice(assessChecks(reports, host, checkContext), checkContext)),
     memory: state,
   });
   try {
@@ -120,10 +119,7 @@ async function assessRecoveries({
 }
 
 /** Attaches steps to the findings, and orders the steps. */
-async function withAdvice(checked: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
-  const { view, succession } = checkContext;
-  const causes = checked.flatMap((report) => report.findings).filter(({ role }) => role === 'cause');
-  const reports = checked.map((report) => ({ ...report, findings: explainFindings(report.findings, { view, state: succession, causes }) }));
+async function withAdvice(reports: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
   const findings = reports.flatMap((report) => report.findings);
   const known = { ...(await collectBackupFacts(checkContext)), ...(await collectDataFacts(checkContext, findings)) };
   const facts = await collectAdviceFacts(checkContext, findings, known);

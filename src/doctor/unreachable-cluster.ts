@@ -1,15 +1,14 @@
 /** What the doctor can still report when no member responds. A cluster that is down is unhealthy, and its backups matter most now. */
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { isCutOff, NO_QUORUM_CODES } from '../etcd/error-causes.ts';
+import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { checkConfiguredCertificates } from './checks/certificates.ts';
 import { findLocalMembers } from './local-members.ts';
 import { restartHazards } from './members/next-restart.ts';
-import { CUT_OFF } from './members/presence.ts';
 import { reportOf } from './report.ts';
 import type { Check, CheckReport, Finding, CheckContext } from './types.ts';
+import { outageFinding, outageSummary } from './assessment/outage.ts';
 
 /** A placeholder view for a cluster about which nothing is known. */
 export function emptyView(cluster: string): ClusterView {
@@ -32,30 +31,6 @@ export function emptyView(cluster: string): ClusterView {
 export function isClusterDown(error: Error): boolean {
   // Other errors, such as a rejected password, indicate that etcd-warden is misconfigured.
   return error instanceof WardenError && NO_QUORUM_CODES.has(error.code);
-}
-
-/** etcd 3.5.28 and later report nothing without authentication, and etcd checks passwords only with quorum. */
-function outageSummary(error: Error): string {
-  const needsLogin = error instanceof WardenError && error.code === 'login-needs-quorum';
-  return needsLogin ? 'etcd cannot authenticate users, because the cluster has no quorum' : 'no member responds';
-}
-
-/** With a single endpoint, it is unknown whether other members are healthy. */
-export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
-  const summary = outageSummary(error);
-  const measured = `${summary}: ${error.message}`;
-  const [only = ''] = endpoints;
-  if (isCutOff(error)) return { code: 'no-quorum', measured, summary, ...CUT_OFF };
-  if (endpoints.length > 1) return { code: 'no-quorum', measured, summary };
-  return {
-    code: 'no-quorum',
-    measured: `${measured}; only ${only} was queried, so other members may be healthy`,
-    summary,
-    ...remedyWithNote(
-      'List all members with `--endpoints` or in the configuration, and retry.',
-      'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/recovery.md.',
-    ),
-  };
 }
 
 /** The findings that `status` can report after a failed probe. The list is empty if the error itself explains everything. */

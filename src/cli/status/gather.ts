@@ -14,6 +14,7 @@ import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
 import { withPeerFacts } from '../../doctor/host/symptoms.ts';
 import { evaluateSuccession } from '../../doctor/members/succession.ts';
+import { quotaFacts } from '../../doctor/quota/facts.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
@@ -28,7 +29,6 @@ import { assessStored } from '../../backup/succession/with-catalog.ts';
 import { findHidden } from '../hidden-backups.ts';
 import { requireStore, resolveCluster } from '../selection.ts';
 import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.ts';
-import { quotaFindings } from './findings.ts';
 import type { StatusInvocation } from './flags.ts';
 import { firstBackupSince } from './holders.ts';
 import { identifyGeneration } from '../../changes/own-generation.ts';
@@ -92,12 +92,12 @@ export function clusterFactsOf({ cluster, etcd, stores, host, maintenance, forec
   const checked = [...stuck];
   if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
   if (stores.kind === 'listed') checked.push(...stores.hidden, ...stores.leftBehind);
-  if (!(maintenance instanceof Error)) checked.push(...quotaFindings(maintenance, cluster.maintenance, forecast));
 
+  const quota = maintenance instanceof Error ? undefined : quotaFacts(maintenance, cluster.maintenance, { by: 'operator', forecast });
   const probed = etcd.kind === 'probed' ? etcd : undefined;
   // While the first backup is in progress, the advice to take one would be wrong.
   const backups = stores.kind === 'listed' && stores.firstSinceMs === undefined ? stores.facts : undefined;
-  return { view: probed?.view, succession: probed?.succession, backups, causes: host.causes, checked };
+  return { view: probed?.view, succession: probed?.succession, backups, quota, causes: host.causes, checked };
 }
 
 /** All parts share one probe and one listing, so that each member and each store is queried only once. */

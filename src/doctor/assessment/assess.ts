@@ -6,14 +6,15 @@ import type { SuccessionState } from '../../backup/succession/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupFacts } from '../backups/facts.ts';
-import { deferToCauses } from '../host/symptoms.ts';
+import type { HostReport } from '../host/examine.ts';
+import { deferToCauses, withHost } from '../host/symptoms.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { deferToSuccession } from '../members/succession.ts';
-import type { Finding } from '../types.ts';
+import type { CheckContext, CheckReport, Finding } from '../types.ts';
 import { assessBackups } from './backups.ts';
 import type { ClusterFacts } from './facts.ts';
 import { monitoredFindings, withDoctorRun } from './monitored.ts';
-import { probedFindings } from './probed.ts';
+import { probedFindings, urgentQuotaFindings } from './probed.ts';
 
 export interface Assessment {
   /** Causes on this host and rival clusters come first. */
@@ -39,6 +40,13 @@ export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
   };
 }
 
+/** The assessment of a doctor run, by check. The checks apply the same rules to more facts, such as metrics and key indexes. */
+export function assessChecks(checked: readonly CheckReport[], host: HostReport, { by, view, succession }: CheckContext): CheckReport[] {
+  const reports = withHost(checked, host, { by, view });
+  const causes = reports.flatMap(({ findings }) => findings).filter(({ role }) => role === 'cause');
+  return reports.map((report) => ({ ...report, findings: explainFindings(report.findings, { view, state: succession, causes }) }));
+}
+
 /** Problems with etcd itself do not count: they may be serious, but the backups exist. */
 export function endsProtection({ code }: Pick<Finding, 'code'>): boolean {
   return code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready === true;
@@ -58,8 +66,12 @@ export function hasCaveat({ findings, backups }: Assessment): boolean {
 }
 
 /** A command reports what its one probe shows. A daemon first waits whether a problem of the members lasts. */
-function observedFindings({ view, monitoring, checked = [] }: ClusterFacts, ofBackups: readonly Finding[], nowMs: number): Finding[] {
-  if (monitoring === undefined) return [...probedFindings(view), ...checked, ...ofBackups];
+function observedFindings(
+  { view, quota, monitoring, checked = [] }: ClusterFacts,
+  ofBackups: readonly Finding[],
+  nowMs: number,
+): Finding[] {
+  if (monitoring === undefined) return [...probedFindings(view), ...checked, ...urgentQuotaFindings(quota), ...ofBackups];
   const current = [...ofBackups, ...monitoredFindings(monitoring, view, nowMs), ...checked];
   return withDoctorRun(current, monitoring, view);
 }
@@ -70,7 +82,7 @@ interface Explanations extends Pick<ClusterFacts, 'view'> {
 }
 
 /** A symptom gets the advice of its cause. While two clusters run, no advice may change the members. */
-export function explainFindings(findings: readonly Finding[], { view, state, causes }: Explanations): Finding[] {
+function explainFindings(findings: readonly Finding[], { view, state, causes }: Explanations): Finding[] {
   const deferred = deferToCauses(findings, causes);
   return view === undefined ? deferred : deferToSuccession(deferred, view, state);
 }

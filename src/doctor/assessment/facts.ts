@@ -5,12 +5,14 @@ import type { Refusal } from '../../maintenance/planner/types.ts';
 import type { SuccessionState } from '../../backup/succession/types.ts';
 import type { BackupFacts, Failure } from '../backups/facts.ts';
 import type { Finding } from '../types.ts';
+import type { QuotaFacts } from '../quota/types.ts';
 
 /** What is absent is unknown, and raises no finding. */
 export interface ClusterFacts {
   readonly backups?: HostBackupFacts | undefined;
   /** The last probe of the members. Undefined if none responded. */
   readonly view?: ClusterView | undefined;
+  readonly quota?: QuotaFacts | undefined;
   readonly monitoring?: MonitoringFacts | undefined;
   readonly succession?: { readonly state: SuccessionState; readonly findings: readonly Finding[] } | undefined;
   /** Why the member of this host does not respond. */

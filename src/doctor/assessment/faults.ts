@@ -6,6 +6,7 @@ import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import type { Finding } from '../types.ts';
 import { type Assessment, endsProtection } from './assess.ts';
+import { alarmFinding } from './alarms.ts';
 
 /** A reason for exit code 1. */
 export interface Fault {
@@ -31,8 +32,8 @@ export function clusterFaults({ findings }: Assessment, view: ClusterView | unde
   if (quorum === false) faults.push({ codes: ['no-quorum'], otherwise: 'no quorum' });
 
   const alarms = new Set(view.alarms.map(({ type }) => type));
-  if (alarms.has('CORRUPT')) faults.push({ codes: ['corrupt-alarm'], otherwise: 'the CORRUPT alarm is active' });
-  if (alarms.has('NOSPACE')) faults.push({ codes: ['no-space'], otherwise: 'the NOSPACE alarm is active' });
+  if (alarms.has('CORRUPT')) faults.push(faultOf(alarmFinding('CORRUPT')));
+  if (alarms.has('NOSPACE')) faults.push(faultOf(alarmFinding('NOSPACE')));
   return [...faults, ...memberFaults(view, unhealthy)];
 }
 

@@ -7,12 +7,13 @@ import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { failureText } from '../backups/facts.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
-import { CUT_OFF } from '../members/presence.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { DISK_CODES, diskFindings } from '../quota/disk.ts';
 import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
 import type { MaintenanceFacts, MonitoringFacts } from './facts.ts';
+import { monitoredAlarms } from './alarms.ts';
+import { CUT_OFF, monitoredOutage } from './outage.ts';
 
 /** Only a doctor run can find these backup problems. */
 const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
@@ -53,7 +54,8 @@ export function monitoredFindings(
   nowMs: number,
 ): Finding[] {
   return [
-    ...alarmFindings(maintenance),
+    ...monitoredOutage(maintenance),
+    ...monitoredAlarms(maintenance),
     ...memberFindings(view, mode),
     ...evaluateLag(recording, nowMs),
     ...maintenanceFindings(maintenance),
@@ -88,29 +90,6 @@ function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mo
   if (view === undefined) return [];
   const isReported = ({ code }: Finding): boolean => CONFIRMED_CODES.has(code) || (mode === 'immediate' && IMMEDIATE_CODES.has(code));
   return evaluateMembers(view).filter(isReported);
-}
-
-function alarmFindings({ signals, last, error, enabled }: MaintenanceFacts): Finding[] {
-  const findings: Finding[] = [];
-  if (signals?.noQuorum === true && signals.isCutOff === true) {
-    const summary = 'no member responds';
-    findings.push({ code: 'no-quorum', measured: `${summary}: this host cannot reach the endpoints`, summary, ...CUT_OFF });
-  } else if (signals?.noQuorum === true) {
-    const summary = 'the cluster has no quorum, or no member responds';
-    findings.push({ code: 'no-quorum', measured: `${summary}: etcd accepts no writes`, summary });
-  }
-  if (signals?.corrupt === true)
-    findings.push({
-      code: 'corrupt-alarm',
-      measured:
-        'the CORRUPT alarm is active: members have different data, so maintenance is suspended until an operator has repaired the cluster',
-    });
-  if (signals?.noSpace === true) {
-    const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);
-    const why = !enabled ? '; maintenance is disabled' : obstacle === undefined ? '' : `; not recovered yet: ${obstacle.message}`;
-    findings.push({ code: 'no-space', measured: `the NOSPACE alarm is active: etcd accepts no writes${why}` });
-  }
-  return findings;
 }
 
 export function maintenanceFindings({ enabled, last, error }: MaintenanceFacts): Finding[] {

@@ -13,7 +13,7 @@ import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
-import { assessCluster } from '../assessment/assess.ts';
+import { assessBackups } from '../assessment/backups.ts';
 import { gatherBackupFacts } from '../backups/gather.ts';
 import { findWritesLeftBehind } from '../backups/left-behind.ts';
 import { readHolders } from '../holders.ts';
@@ -71,7 +71,7 @@ async function checkBackups(
   const sources = { cluster, catalog, changes, last, view, probedAtMs, elected: work?.elected };
   const { facts, inventory, notes } = await gatherBackupFacts(sources, context);
   const nowMs = context.now().getTime();
-  const assessment = assessCluster({ backups: facts }, nowMs);
+  const assessment = assessBackups(facts, nowMs);
 
   const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
   if (listed.size === 0) return nothingListed(inventory);
@@ -91,7 +91,7 @@ async function checkBackups(
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
   return reportOf('backups', {
     measured: [
-      ageText(assessment.backups ?? facts, nowMs),
+      ageText(assessment.counted, nowMs),
       ...keysText(facts),
       ...notes,
       ...writeTests.flatMap(({ note }) => note ?? []),

@@ -7,6 +7,7 @@ import { nearLimits } from './file-limit.ts';
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import type { Condition, MembersObservation } from './types.ts';
 import { replicationConditions } from './replication.ts';
+import { probedAlarm } from '../assessment/alarms.ts';
 
 /**
  * For `status` and other callers that have only a view.
@@ -51,10 +52,5 @@ export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObserv
 }
 
 function corruption({ view }: MembersObservation): Condition[] {
-  const alarmedIds = view.alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
-  if (alarmedIds.length === 0) return [];
-  const names = alarmedIds.flatMap((id) => (id === 0n ? [] : [labelOf(view.members.find((one) => one.id === id) ?? { id, name: '' })]));
-  const measured =
-    names.length === 0 ? 'the CORRUPT alarm is active, but names no member' : `the CORRUPT alarm is active for ${names.join(', ')}`;
-  return [{ key: 'corrupt', graceMs: 0, finding: { code: 'corrupt-alarm', measured } }];
+  return probedAlarm('CORRUPT', view).map((finding) => ({ key: 'corrupt', graceMs: 0, finding }));
 }

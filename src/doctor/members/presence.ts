@@ -10,15 +10,6 @@ import { count, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
-/** Completes a `no-quorum` finding if no packet of this host reaches any member. */
-export const CUT_OFF = {
-  isCutOff: true,
-  ...remedyWithNote(
-    'Check that this host can reach the endpoints: DNS, routes and firewalls.',
-    'The cluster may be healthy. Run `etcd-warden status` on the host of a member before you start or restore anything.',
-  ),
-} as const satisfies Partial<Finding>;
-
 /** Reports failed voters. Without quorum only that is reported, because other findings would distract. */
 export function absences({ view }: MembersObservation): Condition[] {
   const voters = votersOf(view);

@@ -10,6 +10,7 @@ import { remedyOf } from './remedy.ts';
 import { hasNospaceAlarm, RECOMMENDED_QUOTA, reclaimableOf, type ReclaimableSpace } from './reclaimable-space.ts';
 import type { QuotaFacts, QuotaFinding } from './types.ts';
 import { diskFindings } from './disk.ts';
+import { alarmFinding } from '../assessment/alarms.ts';
 
 /** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
 export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
@@ -31,10 +32,13 @@ export function evaluateQuota(facts: QuotaFacts): QuotaFinding[] {
   ];
 }
 
+function shareOf(member: MemberState): number {
+  return quotaShareOf(sizesOf(member));
+}
+
 /** Returns the member that uses the largest share of its quota or, without quotas, the largest member. */
 export function fullest({ members }: Pick<QuotaFacts['state'], 'members'>): MemberState | undefined {
-  const share = (member: MemberState): number => quotaShareOf(sizesOf(member));
-  return members.filter(({ reachable }) => reachable).toSorted((a, b) => share(b) - share(a) || b.dbSize - a.dbSize)[0];
+  return members.filter(({ reachable }) => reachable).toSorted((a, b) => shareOf(b) - shareOf(a) || b.dbSize - a.dbSize)[0];
 }
 
 /** Whether the member did not report its quota and is near or above etcd's default. The real quota may then be larger. */
@@ -52,7 +56,7 @@ function bloatedLearners(facts: QuotaFacts): readonly MemberState[] {
 
 function learnerFinding(learner: MemberState): QuotaFinding {
   return {
-    code: quotaShareOf(sizesOf(learner)) > LIMITS.near ? 'quota-near' : 'defragmentation-due',
+    code: shareOf(learner) > LIMITS.near ? 'quota-near' : 'defragmentation-due',
     subject: learner.name,
     measured: `the learner ${usedText(learner)}`,
     evidence: [
@@ -65,37 +69,37 @@ function learnerFinding(learner: MemberState): QuotaFinding {
 
 /** Returns at most one finding, because all of them have the same remedies. */
 function space(members: readonly MemberState[], facts: QuotaFacts): QuotaFinding[] {
-  const { state, forecast: quotaForecast, policy, maintained } = facts;
   const member = fullest({ members });
   if (member === undefined || isQuotaAssumed(facts)) return [];
-  const sizes = sizesOf(member);
-  const share = quotaShareOf(sizes);
-  const leftMs = quotaForecast?.reachedMs === undefined ? Infinity : quotaForecast.reachedMs - state.nowMs;
-  const code = hasNospaceAlarm(state)
-    ? 'no-space'
-    : share > LIMITS.near
-      ? 'quota-near'
-      : leftMs < LIMITS.soonMs
-        ? 'quota-soon'
-        : share > LIMITS.full && isFullOfData(member, facts)
-          ? 'full-of-data'
-          : isNearQuota(sizes, policy) && freeBytes(sizes) >= policy.minGain && !maintained
-            ? 'defragmentation-due'
-            : undefined;
+  if (hasNospaceAlarm(facts.state)) return [{ ...alarmFinding('NOSPACE'), ...describeUsage(member, facts) }];
+  const code = dangerOf(member, facts);
   if (code === undefined) return [];
-  const subject = code === 'quota-soon' ? (state.members.find(({ name }) => name === quotaForecast?.member) ?? member) : member;
-  const reclaimable = reclaimableOf(subject, facts);
-  const forecast = forecastText(facts);
-  const used = usedText(subject);
-  return [
-    {
-      code,
-      subject: subject.name,
-      measured: code === 'quota-soon' && forecast !== undefined ? `${used}, and ${forecast}` : used,
-      evidence: [...(forecast === undefined || code === 'quota-soon' ? [] : [forecast]), ...evidenceOf(subject, reclaimable, facts)],
-      ...remedyOf(subject, reclaimable, facts),
-    },
-  ];
+  return [{ code, ...(code === 'quota-soon' ? describeGrowth(member, facts) : describeUsage(member, facts)) }];
+}
+
+/** Returns the most urgent danger to a database that still accepts writes. */
+function dangerOf(member: MemberState, facts: QuotaFacts): FindingCode | undefined {
+  const { state, forecast, policy, maintained } = facts;
+  const share = shareOf(member);
+  if (share > LIMITS.near) return 'quota-near';
+  const leftMs = (forecast?.reachedMs ?? Infinity) - state.nowMs;
+  if (leftMs < LIMITS.soonMs) return 'quota-soon';
+  if (share > LIMITS.full && isFullOfData(member, facts)) return 'full-of-data';
+  const isWorthDefragmenting = isNearQuota(sizesOf(member), policy) && freeBytes(member) >= policy.minGain;
+  return isWorthDefragmenting && !maintained ? 'defragmentation-due' : undefined;
+}
+
+function describeUsage(member: MemberState, facts: QuotaFacts): Omit<QuotaFinding, 'code'> {
+  const reclaimable = reclaimableOf(member, facts);
+  const evidence = evidenceOf(member, reclaimable, facts);
+  return { subject: member.name, measured: usedText(member), evidence, ...remedyOf(member, reclaimable, facts) };
+}
+
+/** Describes the member that reaches its quota first. The forecast moves from the evidence to the main sentence. */
+function describeGrowth(fullestMember: MemberState, facts: QuotaFacts): Omit<QuotaFinding, 'code'> {
+  const member = facts.state.members.find(({ name }) => name === facts.forecast?.member) ?? fullestMember;
+  const usage = describeUsage(member, { ...facts, forecast: undefined });
+  return { ...usage, measured: `${usage.measured}, and ${forecastText(facts)}` };
 }
 
 /** Goes by the size in use without the history that a compaction removes, as far as that is known. */
@@ -121,19 +125,17 @@ export function forecastText({ forecast, state }: Pick<QuotaFacts, 'forecast' | 
   return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
 }
 
-function evidenceOf(
-  { name }: MemberState,
-  { free, history }: ReclaimableSpace,
-  { contents, plan, maintained, state, policy, writer }: QuotaFacts,
-): string[] {
-  const refusal = plan.complete ? undefined : plan.refusals[0]?.message;
+function evidenceOf({ name }: MemberState, { free, history }: ReclaimableSpace, facts: QuotaFacts): string[] {
+  const { plan, maintained, policy, writer } = facts;
+  const obstacle = maintained && !plan.complete ? plan.refusals[0] : undefined;
   return [
+    forecastText(facts),
     `a defragmentation of ${name} frees ${free < policy.minGain ? 'only ' : ''}${formatBytes(free)}`,
-    ...(history === undefined ? [] : [`a compaction can free up to ${formatBytes(history)} of history`]),
-    contentsText({ contents, state }),
-    ...(writer === undefined ? [] : [writer]),
-    ...(maintained && refusal !== undefined ? [`maintenance cannot continue: ${refusal}`] : []),
-  ];
+    history === undefined ? undefined : `a compaction can free up to ${formatBytes(history)} of history`,
+    contentsText(facts),
+    writer,
+    obstacle && `maintenance cannot continue: ${obstacle.message}`,
+  ].filter((sentence) => sentence !== undefined);
 }
 
 /** The backup lacks keys that were written after it, so the sentence states its age. */
@@ -148,10 +150,12 @@ export function contentsText({ contents, state: { live, nowMs, backupsOff } }: P
 function compaction(facts: QuotaFacts): QuotaFinding[] {
   const { state, compactor, maintained, contents } = facts;
   const member = fullest(state);
-  if (member === undefined || compactor !== 'none' || maintained || quotaShareOf(sizesOf(member)) < COMPACTION_SHARE) return [];
+  const isNeverCompacted = compactor === 'none' && !maintained;
+  const isLargeEnough = member !== undefined && shareOf(member) >= COMPACTION_SHARE;
+  if (!isNeverCompacted || !isLargeEnough) return [];
   const changes = state.revision - (state.compactRevision ?? 0n);
   const size = contents === undefined ? '' : `, which take ${formatBytes(contents.historyBytes)}`;
-  const { before = [] } = quotaShareOf(sizesOf(member)) > LIMITS.full ? remedyOf(member, reclaimableOf(member, facts), facts) : {};
+  const { before = [] } = shareOf(member) > LIMITS.full ? remedyOf(member, reclaimableOf(member, facts), facts) : {};
   return [
     {
       code: 'no-compaction',
