@@ -11,7 +11,7 @@ let site: Site;
 beforeAll(async () => void (site = await startSite()));
 afterAll(() => site.stop());
 
-test('a host that switches timers as docs/once.md says gets backups, and only then maintenance', async () => {
+test('a host that switches timers as CHANGELOG.md says gets backups, and only then maintenance', async () => {
   const host = await site.addHost('timer');
   await site.installProduct(host);
   const etcd = await startEtcd([host], { tls: true });
@@ -26,7 +26,7 @@ test('a host that switches timers as docs/once.md says gets backups, and only th
   expect(await readMaintenanceRecord()).toBe('');
   const before = await listBackups(host);
 
-  const manual = readFileSync(new URL('../../docs/once.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8');
   await host.sh(/^ {4}cp .*\n(?: {4}.*\n)+/m.exec(manual)![0]);
   await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -E 'Finished|Failed'");
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*verification:? +done.*Finished/s);

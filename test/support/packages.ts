@@ -17,6 +17,8 @@ const COPIED = [
   'systemd',
   'deploy',
   'docs',
+  'ARCHITECTURE.md',
+  'CHANGELOG.md',
   'LICENSE',
   'README.md',
   'SECURITY.md',

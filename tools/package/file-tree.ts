@@ -35,6 +35,7 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   copy(join(ROOT, 'deploy/prometheus'), 'share/etcd-warden/prometheus');
   copy(join(ROOT, 'deploy/grafana'), 'share/etcd-warden/grafana');
   copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
+  copy(join(ROOT, 'CHANGELOG.md'), 'share/doc/etcd-warden/CHANGELOG.md');
   write('share/doc/etcd-warden/copyright', licences);
   write('share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
   write('share/bash-completion/completions/etcd-warden', `${COMPLETIONS.bash(commands)}\n`);

@@ -7,7 +7,7 @@ import { npm } from './npm.ts';
 
 /** These package.json fields are published. The others are only needed in a checkout. */
 const PUBLISHED_FIELDS = ['name', 'version', 'description', 'keywords', 'license', 'bin', 'type', 'engines'];
-const FILES = ['bin', 'config', 'docs', 'systemd', 'deploy', 'LICENSE', 'README.md', 'SECURITY.md'];
+const FILES = ['bin', 'config', 'docs', 'systemd', 'deploy', 'ARCHITECTURE.md', 'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md'];
 
 /** @returns the directories of the bundled packages */
 export async function packForNpm(directory: string, output: string): Promise<readonly string[]> {
