@@ -13,11 +13,12 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
-import { factResult, signedFactContext } from './facts.ts';
+import { factResult } from './facts.ts';
 import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
 import type { Text } from './output/text.ts';
 import { withCatalog } from './selection.ts';
+import { signedFactContext } from '../catalog/signing/settings.ts';
 
 /** @param choose decides a contested recovery */
 export function acceptGeneration(
@@ -38,7 +39,7 @@ export function acceptGeneration(
 
     const ofRunning = plan.kind === 'running' ? { accepted: generation.accepted, next: plan.next } : {};
     return acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
-      const outcomes = await writeAcceptance(stores, cluster, plan.fact, signedFactContext(invocation, cluster));
+      const outcomes = await writeAcceptance(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
       return factResult(fields, summaryOf(plan, generation), outcomes);
     });
   });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type ClusterFacts, kindOf } from './old-data.ts';
+import { type ClusterFacts, kindOf, refuseForeignData } from './old-data.ts';
 
 const DEFAULT = 'cdf818194e3a8c32';
 const cluster = (clusterId: string | undefined, id = 1n, name = 'm1', url = 'http://a:2379'): ClusterFacts => ({
@@ -20,4 +20,13 @@ test.each([
   ['a default etcd that looks the same', cluster(DEFAULT), cluster(DEFAULT), 'unproved'],
 ])('old data is compared with the source: %s', (_, found, source, kind) => {
   expect(kindOf(found, { ...source, lineage: ['earlier'] })).toBe(kind);
+});
+
+test('the data of a different cluster is replaced only in a named directory, or after a prompt', () => {
+  const unproved = { kind: 'unproved', message: 'default IDs' } as const;
+  const doubts = [unproved, { kind: 'foreign', message: 'another cluster' }] as const;
+  expect(() => refuseForeignData(doubts, { isNamed: false, isPrompted: false })).toThrow('another cluster');
+  expect(() => refuseForeignData(doubts, { isNamed: true, isPrompted: false })).not.toThrow();
+  expect(() => refuseForeignData(doubts, { isNamed: false, isPrompted: true })).not.toThrow();
+  expect(() => refuseForeignData([unproved], { isNamed: false, isPrompted: false })).not.toThrow();
 });

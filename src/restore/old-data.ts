@@ -1,8 +1,9 @@
-/** Finds out whose data `--replace` would move aside. */
+/** Finds out whose data `--replace` would move aside, and decides whether it may. */
 import { join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { refused } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { type DataPaths, readWalIdentity } from '../data-dir/data-dir.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
@@ -67,6 +68,16 @@ export function kindOf(found: ClusterFacts, source: Omit<SourceCluster, 'name'>)
     return shared.some(differs) ? 'foreign' : 'unproved';
   }
   return !isKnown && areDifferentClusters(idsOf(found), idsOf(source)) ? 'foreign' : undefined;
+}
+
+/**
+ * The data of a different cluster is replaced only if the operator has named its directory, or confirms at a prompt.
+ * @throws WardenError `refused`
+ */
+export function refuseForeignData(doubts: readonly Doubt[], consent: { readonly isNamed: boolean; readonly isPrompted: boolean }): void {
+  if (consent.isNamed || consent.isPrompted) return;
+  const foreign = doubts.find(({ kind }) => kind === 'foreign');
+  if (foreign !== undefined) throw refused(foreign.message, 'if you want to replace that cluster, name its directory with --data-dir');
 }
 
 function idsOf({ clusterId, members }: ClusterFacts): Parameters<typeof areDifferentClusters>[0] {

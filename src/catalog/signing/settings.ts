@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { parsePrivateKey } from '../../config/formats/signing-keys.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, usageError, WardenError } from '../../errors.ts';
 import { isIdPrefix } from '../../format/ids.ts';
 import { createSigner, type Signer } from '../../format/sshsig.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -53,4 +53,34 @@ export function loadSignerIfReadable(settings: Pick<ClusterConfig, 'signing'> | 
 export function factContext({ config, now, signal, logger }: Omit<JobContext, 'progress'>, cluster: string): FactContext {
   const signer = loadSignerIfReadable(settingsOf(config, cluster), logger);
   return { tool: toolName, now: now(), random: randomBytes, signal, signer };
+}
+
+/**
+ * Returns the context for facts that allow retention to remove backups.
+ * @throws WardenError `refused` if no reader would trust the fact
+ */
+export function signedFactContext(context: JobContext, cluster: string): FactContext {
+  const facts = factContext(context, cluster);
+  if (facts.signer !== undefined || trustOf(settingsOf(context.config, cluster)) === undefined) return facts;
+  throw refused(
+    'this command needs signing.key: an unsigned record would be ignored',
+    'run the command on the host that takes the backups, or set signing.keyFile',
+  );
+}
+
+/** @throws WardenError `usage` without a key; `refused` if no reader would trust its signatures */
+export function loadTrustedSigner(settings: Pick<ClusterConfig, 'signing'> | undefined): Signer {
+  const signer = loadSigner(settings);
+  if (signer === undefined)
+    throw usageError(
+      'no signing key is configured',
+      'set signing.keyFile, or --signing-key-file without a configuration file (docs/signing.md)',
+    );
+  const trust = trustOf(settings);
+  if (trust?.keys.has(signer.publicKey) === false)
+    throw refused(
+      'signing.trusted does not contain the public key of signing.key, so the signature would not be trusted',
+      `add this line to signing.trusted: ${signer.publicKey}`,
+    );
+  return signer;
 }

@@ -4,6 +4,7 @@ import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
+import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
@@ -11,6 +12,7 @@ import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';
 import type { RestoreInvocation } from './flags.ts';
+import { confirm } from '../output/prompt.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { backupsOnDemand } from './base-backups.ts';
@@ -20,7 +22,6 @@ import { parseRestoreOptions, searchOptionsOf, snapshotFileOf } from './options.
 import { printPlan, type RestoreCall } from './plan.ts';
 import { planFlagsOf } from './plan-input.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
-import { confirmReplacement } from './replace.ts';
 import { restoredJson, restoredText } from './restored.ts';
 
 const NO_BACKUPS = { stores: [], catalog: undefined };
@@ -114,18 +115,28 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
       search: searchOptionsOf(invocation),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       note: (text) => printNote(output, text),
-      confirm(old, source, newer, loss) {
+      showLoss(loss, newer) {
         if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
         if (newer !== undefined) {
           const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--plan');
           printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: ${line}`);
         }
-        return confirmReplacement(invocation, old, { source, isDirectoryNamed: options.dataDir !== undefined });
       },
+      confirm: (old, source) => confirmReplacement(invocation, old, source),
+      isPrompted: invocation.prompt !== undefined && !invocation.json && invocation.options.yes !== true,
     },
     context,
   );
   return { json: restoredJson(finished), text: restoredText(finished, inputs.stores) };
+}
+
+/** Without a terminal, --replace is the confirmation. */
+async function confirmReplacement(invocation: RestoreInvocation, { directories, doubts }: OldData, source: string): Promise<void> {
+  if (invocation.prompt === undefined) return;
+  const what = `replace ${directories.join(', ')}`;
+  const question = `${what} with ${source}? The old data is kept as NAME.before-restore-TIME.`;
+  const facts = doubts.map(({ message }) => message);
+  await confirm(invocation, [what, ...facts].join('; '), [...facts, question].join('. '), '--plan');
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */

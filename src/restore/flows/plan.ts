@@ -1,7 +1,6 @@
 /** Plans a restore for all hosts. Nothing is changed. */
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
-import { refused } from '../../errors.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
@@ -13,9 +12,10 @@ import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview } from '../preview/preview.ts';
-import { inspectOldData, type OldData } from './old-data.ts';
+import { inspectOldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
+import { refuseForeignData } from '../old-data.ts';
 
 export interface SurvivorCommands extends Pick<PlannedSurvivor, 'backup' | 'accept'> {
   /** The flags that `--onto` needs. */
@@ -53,7 +53,7 @@ export async function runPlan(
     const old = await inspectOldData(prepared, inputs, context.signal);
     const isRancher = PLATFORM_TABLE[prepared.platform.platform].rancher !== undefined;
     const replacesHostDirectories = options.purpose.kind === 'host-plan' && !isRancher;
-    if (replacesHostDirectories) refuseForeignData(old, options);
+    if (replacesHostDirectories) refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: false });
 
     const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
@@ -71,13 +71,6 @@ export async function runPlan(
   } finally {
     await prepared.close();
   }
-}
-
-/** A plan replaces the data of a different cluster only in a directory that the operator has named. */
-function refuseForeignData(old: OldData, { dataDir }: RestoreOptions): void {
-  const [foreign] = old.warnings;
-  if (foreign === undefined || dataDir !== undefined) return;
-  throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
 }
 
 /** Adds the paths and flags with which the plan exports a member's data. */

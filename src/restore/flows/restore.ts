@@ -11,6 +11,7 @@ import { findNotReplaced, type NotReplaced } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
+import { refuseForeignData } from '../old-data.ts';
 
 /** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
 interface NewerData {
@@ -21,8 +22,12 @@ interface NewerData {
 export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> {
   readonly search: SearchOptions;
   note(text: string): void;
-  /** Called before existing data is moved aside. Throws to refuse. */
-  confirm(old: OldData, source: string, newer: NewerData | undefined, loss: LossAccount): Promise<void>;
+  /** Called before existing data is moved aside. */
+  showLoss(loss: LossAccount, newer: NewerData | undefined): void;
+  /** Called after `showLoss`. Throws to refuse. */
+  confirm(old: OldData, source: string): Promise<void>;
+  /** Whether `confirm` asks a person. */
+  readonly isPrompted: boolean;
 }
 
 export interface FinishedRestore {
@@ -59,7 +64,9 @@ export async function runRestore(
       const { readRestoreLoss } = await import('../loss/prepared.ts');
       loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths }, inputs, context);
       const newer = await findNewerData(options, inputs, run.search, context);
-      await run.confirm(old, source.name, newer, loss);
+      run.showLoss(loss, newer);
+      refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: run.isPrompted });
+      await run.confirm(old, source.name);
     }
 
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);

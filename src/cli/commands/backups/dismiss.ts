@@ -4,9 +4,10 @@ import { usageError, WardenError } from '../../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { NAME } from '../../../format/object-keys.ts';
 import { withStores } from '../../../store/stores.ts';
-import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
+import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { otherClustersHint, requiredStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { signedFactContext } from '../../../catalog/signing/settings.ts';
 
 export const definition = defineCommand({
   description:
@@ -56,12 +57,7 @@ export const definition = defineCommand({
         ...(newest === undefined ? {} : { backup: newest.id }),
         ...(reason === undefined ? {} : { reason }),
       } as const;
-      const outcomes = await writeAcceptance(
-        clusterStores,
-        cluster,
-        fact,
-        signedFactContext({ ...invocation, loaded: { ...invocation.loaded, config } }, cluster),
-      );
+      const outcomes = await writeAcceptance(clusterStores, cluster, fact, signedFactContext(invocation.context, cluster));
       const readOnlyStores = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
       const text = `${fullName} is dismissed until it writes to the stores again`;
       return factResult(

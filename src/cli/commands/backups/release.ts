@@ -1,7 +1,8 @@
 import { findBackup } from '../../../catalog/find.ts';
-import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
+import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { signedFactContext } from '../../../catalog/signing/settings.ts';
 
 export const definition = defineCommand({
   description:
@@ -19,7 +20,7 @@ export const definition = defineCommand({
         stores,
         catalog,
         { id, ...backup },
-        signedFactContext(invocation, catalog.cluster),
+        signedFactContext(invocation.context, catalog.cluster),
       );
       const generation = releasedGeneration === undefined ? '' : `, and so is its generation ${releasedGeneration}`;
       return factResult({ id, held: false, releasedGeneration: releasedGeneration ?? null }, `${id} is released${generation}`, outcomes);

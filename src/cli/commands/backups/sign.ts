@@ -1,5 +1,5 @@
 import type { UnsignedBackup } from '../../../catalog/signing/sign-existing.ts';
-import { usageError, WardenError } from '../../../errors.ts';
+import { WardenError } from '../../../errors.ts';
 import { count } from '../../../util/plural.ts';
 import { command } from '../../../util/quote.ts';
 import { FACT_EXIT_CODES, factContext } from '../../facts.ts';
@@ -26,26 +26,12 @@ export const definition = defineCommand({
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
-      const [{ loadSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
+      const [{ loadTrustedSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
         import('../../../catalog/signing/settings.ts'),
         import('../../../catalog/signing/sign-existing.ts'),
       ]);
-      const signer = loadSigner(settings);
-      if (signer === undefined)
-        throw usageError(
-          'no signing key is configured',
-          'set signing.keyFile, or --signing-key-file without a configuration file (docs/signing.md)',
-        );
-      const trust = trustOf(settings);
-      if (trust?.keys.has(signer.publicKey) === false)
-        throw new WardenError(
-          'refused',
-          'signing.trusted does not contain the public key of signing.key, so the signature would not be trusted',
-          {
-            hint: `add this line to signing.trusted: ${signer.publicKey}`,
-          },
-        );
-      const unsigned = await findUnsigned(stores, cluster, signer, trust, context.signal);
+      const signer = loadTrustedSigner(settings);
+      const unsigned = await findUnsigned(stores, cluster, signer, trustOf(settings), context.signal);
       const chosen = unsigned.backups.filter(({ backup }) => id === undefined || backup.id.startsWith(id));
       const usable = chosen.filter(({ objects }) => objects !== undefined);
       const differing = chosen.filter(({ objects }) => objects === undefined).map(({ backup }) => backup.id);

@@ -1,0 +1,73 @@
+/** Decides whether `delete` may remove a backup. Pure. */
+import { findBackup } from '../../catalog/find.ts';
+import { retentionView } from '../../catalog/retention-view.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import { type ClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
+import { neededBackups } from '../../changes/retention.ts';
+import { refused, WardenError } from '../../errors.ts';
+import { guardsAgainst } from '../../retention/apply.ts';
+import type { Store } from '../../store/types.ts';
+
+export interface DeletionRequest {
+  /** An ID, its prefix, or `latest`. */
+  readonly id: string;
+  readonly from: readonly Store[];
+  readonly catalog: Catalog;
+}
+
+interface Target {
+  readonly backup: Backup;
+  readonly holders: readonly Store[];
+}
+
+interface Deletion {
+  readonly store: Store;
+  /** The backup that must still be in the store at the time of the removal. */
+  readonly newer: string | undefined;
+}
+
+/** @throws WardenError `refused` unless all stores were listed; `nothing-found`, `ambiguous` */
+export function findTarget({ id, from, catalog }: DeletionRequest): Target {
+  const [unreachable] = catalog.unreachable;
+  if (unreachable !== undefined)
+    throw refused(
+      `store ${unreachable.store} could not be listed: ${unreachable.error.message}`,
+      'nothing was deleted, because this store may hold the backup; retry when the store responds',
+    );
+
+  const backup = findBackup(catalog, id);
+  const holders = from.filter(({ name }) => backup.copies.some((copy) => copy.store === name && copy.manifest === 'present'));
+  if (holders.length === 0)
+    throw new WardenError('nothing-found', `${backup.id} is not on ${from.map(({ name }) => name).join(', ')}`, {
+      hint: '`etcd-warden list` shows where it is',
+    });
+  return { backup, holders };
+}
+
+/** @throws WardenError `refused` if any of the holders must keep the backup */
+export function planDeletion(
+  { backup, holders }: Target,
+  catalog: Catalog,
+  changes: ClusterChanges | undefined,
+  nowMs: number,
+): Deletion[] {
+  const [unlisted] = unlistedChanges(changes);
+  if (unlisted !== undefined)
+    throw refused(
+      `cannot list the change log on ${unlisted.store}: ${unlisted.error.message}`,
+      'nothing was deleted, because the change log may need the backup; retry when the store responds',
+    );
+
+  return holders.map((store) => {
+    const needed = changes === undefined ? [] : neededBackups(catalog, store.name, changes, nowMs);
+    const { guards, newer } = guardsAgainst({ ...retentionView(catalog, store.name, needed), nowMs }, backup.id);
+    if (guards.length > 0) throw refused(`cannot delete ${backup.id} from ${store.name}: ${guards.join('; ')}`, guardHint(catalog));
+    return { store, newer };
+  });
+}
+
+function guardHint({ generations }: Catalog): string {
+  const hint = '`prune` would keep it for the same reason';
+  if (generations.length <= 1) return hint;
+  return `${hint}. If it belongs to a different cluster, first back up the correct cluster with --accept-cluster, then run \`etcd-warden release\` for this backup`;
+}

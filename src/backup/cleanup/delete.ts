@@ -1,0 +1,44 @@
+/** Deletes one backup on request. All stores are checked before the first deletion. */
+import { type Removal, removeBackup } from '../../catalog/removal/remove.ts';
+import { readClusterChanges } from '../../changes/cluster-changes.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { refused } from '../../errors.ts';
+import type { Store } from '../../store/types.ts';
+import { pruneFilesOnlyStores } from '../files/prune.ts';
+import { forgetBackup } from '../inventory/last-listing.ts';
+import { type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
+
+type StoreRemoval = Removal & { readonly store: string };
+
+interface DeleteOptions extends DeletionRequest {
+  /** All stores of the cluster. */
+  readonly stores: readonly Store[];
+  readonly settings: ClusterConfig | undefined;
+}
+
+export async function deleteBackup(
+  { stores, settings, ...request }: DeleteOptions,
+  context: JobContext,
+): Promise<{ id: string; removals: StoreRemoval[] }> {
+  const { catalog } = request;
+  const { backup, holders } = findTarget(request);
+  const changes = await readClusterChanges(stores, catalog, context);
+  const deletions = planDeletion({ backup, holders }, catalog, changes, context.now().getTime());
+  const { id } = backup;
+
+  const removals: StoreRemoval[] = [];
+  for (const { store, newer } of deletions) {
+    const removal = await removeBackup(store, { cluster: catalog.cluster, id, stores, newer, signal: context.signal });
+    // Nothing has been deleted yet, so the whole command is refused.
+    if (removal.reason !== undefined && removals.length === 0)
+      throw refused(`cannot delete ${id} from ${store.name}: ${removal.reason}`, '`etcd-warden list` shows the backups');
+    removals.push({ store: store.name, ...removal });
+  }
+
+  const gone = new Set(removals.filter(({ outcome }) => outcome === 'removed').map(({ store }) => store));
+  if (settings !== undefined && gone.size > 0) await forgetBackup(id, settings, context);
+  const isGoneEverywhere = backup.copies.every(({ store, manifest }) => manifest === 'missing' || gone.has(store));
+  if (isGoneEverywhere) await pruneFilesOnlyStores(stores, catalog, new Set([id]), context);
+  return { id, removals };
+}
