@@ -9,6 +9,7 @@ import { readOriginals } from '../store/hidden-objects.ts';
 import type { ObjectVersion, Store, Versions } from '../store/types.ts';
 import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
+import { abortAfter } from '../util/timeouts.ts';
 
 export interface HiddenBackups {
   readonly store: string;
@@ -45,7 +46,7 @@ const LOCK_BATCH_SIZE = 16;
 export async function findHiddenBackups(stores: readonly Store[], cluster: string | undefined, signal: AbortSignal): Promise<HiddenReport> {
   const [hidden, unchecked]: [HiddenBackups[], string[]] = [[], []];
   const search = async ({ name: store, location }: Store, versions: Versions): Promise<void> => {
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
+    const limited = abortAfter(TIMEOUT_MS, signal);
     // IDs start with the year, so this prefix skips the checks and the change log.
     const originals = await readOriginals(versions, cluster === undefined ? '' : `${clusterPrefix(cluster)}2`, limited);
     for (const [name, backups] of backupsByCluster(originals.values())) {

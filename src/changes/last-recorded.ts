@@ -6,6 +6,7 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { subOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
+import { raceTimeout } from '../util/timeouts.ts';
 import { changesDirectory, readRecordingState } from './recorder-state.ts';
 import { withChangesStores } from './cluster-changes.ts';
 import { readSegments, type ReadSegmentOptions } from './segments/read-segments.ts';
@@ -36,9 +37,8 @@ export async function readLastRecorded(
 ): Promise<LastRecorded | undefined> {
   const local = await readLastLocal(config, cluster);
   if (local !== undefined) return local;
-  const deadline = AbortSignal.any([signal, AbortSignal.timeout(READ_TIMEOUT_MS)]);
-  const timedOut = new Promise<undefined>((resolve) => deadline.addEventListener('abort', () => resolve(undefined), { once: true }));
-  return Promise.race([readLastStored(stores, cluster, { config, logger, signal: deadline }), timedOut]);
+  const reading = raceTimeout(READ_TIMEOUT_MS, signal, (limited) => readLastStored(stores, cluster, { config, logger, signal: limited }));
+  return reading.catch(() => undefined);
 }
 
 async function readLastLocal(config: Config, cluster: ClusterConfig): Promise<LastRecorded | undefined> {

@@ -6,6 +6,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { findLocalConnection, tlsFlagsOf } from '../platform/instances/connection.ts';
 import { describeInstance, listInstances } from '../platform/instances/list.ts';
 import { command } from '../util/quote.ts';
+import { abortAfter } from '../util/timeouts.ts';
 
 export interface LocalEtcd {
   /** The connection to use instead of the default, and the line that says so. */
@@ -19,7 +20,7 @@ const DETECTION_TIMEOUT_MS = 15_000;
 
 /** @param loaded must have no connection options */
 export async function findLocalEtcd({ config }: LoadedConfig): Promise<LocalEtcd> {
-  const signal = AbortSignal.timeout(DETECTION_TIMEOUT_MS);
+  const signal = abortAfter(DETECTION_TIMEOUT_MS);
   const access = accessOf(Object.values(config.clusters)[0]!);
   const [fallback = ''] = access.endpoints;
   if (

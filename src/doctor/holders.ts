@@ -7,6 +7,7 @@ import { openCoordination } from '../etcd/coordination/coordination.ts';
 import type { Holder } from '../etcd/coordination/leased-key.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 
 export interface WorkReport {
   /** The active daemon, which runs the schedule. */
@@ -34,13 +35,12 @@ export async function readHolders(
     members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable })),
   );
   const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
-  const timeout = AbortSignal.timeout(READ_TIMEOUT_MS);
-  const readSignal = AbortSignal.any([signal, timeout]);
+  const readSignal = abortAfter(READ_TIMEOUT_MS, signal);
   try {
     return { ...(await coordination.readHolders(readSignal)), error: undefined };
   } catch (error) {
     signal.throwIfAborted();
-    const reason = timeout.aborted ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
+    const reason = isTimeUp(readSignal) ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
     return { elected: undefined, lock: undefined, error: reason };
   } finally {
     await coordination.close();

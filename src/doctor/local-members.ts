@@ -5,6 +5,7 @@ import type { ClusterView } from '../etcd/types.ts';
 import { listInstances } from '../platform/instances/list.ts';
 import { matchInstances } from '../platform/instances/match.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
+import { abortAfter } from '../util/timeouts.ts';
 
 export interface LocalMembers {
   /** Every etcd of this host, including those of other clusters. */
@@ -31,7 +32,7 @@ export function findLocalMembers(
   };
   const result =
     (view && found.get(view)) ??
-    find(AbortSignal.any([signal, AbortSignal.timeout(LOOKUP_TIMEOUT_MS)])).catch((): LocalMembers => {
+    find(abortAfter(LOOKUP_TIMEOUT_MS, signal)).catch((): LocalMembers => {
       signal.throwIfAborted();
       return { instances: [], members: [] };
     });

@@ -15,6 +15,7 @@ import { loadCatalog } from '../catalog/load.ts';
 import { factContext } from '../catalog/signing/settings.ts';
 import { type Backup, clusterIdsOf } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
+import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { formatDuration } from '../util/units.ts';
 import type { JobContext } from '../context.ts';
 import { asError, type ErrorCode, errorDetails, refused, usageError, WardenError } from '../errors.ts';
@@ -115,8 +116,7 @@ function directoryOf({ drill }: DrillSubject['settings'], { config }: JobContext
 async function drillStore(store: Store, stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<DrillResult> {
   const { cluster, id, settings, changeStores = stores } = subject;
   const { timeoutMs } = settings.drill;
-  const timeout = AbortSignal.timeout(timeoutMs);
-  const signal = AbortSignal.any([context.signal, timeout]);
+  const signal = abortAfter(timeoutMs, context.signal);
   const timedContext = { ...context, signal };
   let backup: Backup | undefined;
   let level: DrillResult['level'];
@@ -165,7 +165,7 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     const timeoutError = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
       hint: 'increase drill.timeout',
     });
-    const error = timeout.aborted ? timeoutError : asError(thrown);
+    const error = isTimeUp(signal) ? timeoutError : asError(thrown);
     const { code, message, hint } = errorDetails(error);
     context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))

@@ -1,6 +1,7 @@
 /** Parses and binds listen addresses. */
 import type { AddressInfo, Server } from 'node:net';
 import { WardenError } from '../errors.ts';
+import { withTimeout } from '../util/timeouts.ts';
 
 export interface Address {
   /** An empty string means all interfaces. */
@@ -33,10 +34,8 @@ export function formatAddress({ host, port }: Address): string {
 /** @returns the bound address, with the real port if `address` has port 0. @throws WardenError `address-unusable` */
 export async function bind(server: Server, address: Address, option: string): Promise<Address> {
   const isWildcard = address.host === '' || address.host === WILDCARD_ADDRESS;
-  const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), BIND_TIMEOUT_MS);
-  try {
-    await new Promise<void>((resolve, reject) => {
+  const listen = (timeout: AbortSignal): Promise<void> =>
+    new Promise<void>((resolve, reject) => {
       const fail = (error: NodeJS.ErrnoException): void => {
         const reasons: Record<string, readonly [string, string]> = {
           EADDRINUSE: ['the address is already in use', 'find the process with `ss -ltnp`; it may be another etcd-warden'],
@@ -49,7 +48,7 @@ export async function bind(server: Server, address: Address, option: string): Pr
           new WardenError('address-unusable', `${option}: cannot listen on ${formatAddress(address)}: ${reason}`, { hint, cause: error }),
         );
       };
-      timeout.signal.addEventListener('abort', () => {
+      timeout.addEventListener('abort', () => {
         server.close();
         fail(new Error(`the name did not resolve within ${BIND_TIMEOUT_MS / 1000} s`));
       });
@@ -61,9 +60,7 @@ export async function bind(server: Server, address: Address, option: string): Pr
         resolve();
       });
     });
-  } finally {
-    clearTimeout(timer);
-  }
+  await withTimeout(BIND_TIMEOUT_MS, undefined, listen);
   const bound = server.address() as AddressInfo;
   return { host: isWildcard ? WILDCARD_ADDRESS : bound.address, port: bound.port };
 }

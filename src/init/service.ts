@@ -8,6 +8,7 @@ import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
+import { abortAfter } from '../util/timeouts.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
@@ -243,5 +244,5 @@ async function existsIn(directories: readonly string[], name: string): Promise<b
 
 /** @returns undefined if systemctl is missing or fails */
 function systemctl(args: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  return runCommand('systemctl', args, AbortSignal.any([signal, AbortSignal.timeout(SYSTEMCTL_TIMEOUT_MS)])).catch(() => undefined);
+  return runCommand('systemctl', args, abortAfter(SYSTEMCTL_TIMEOUT_MS, signal)).catch(() => undefined);
 }

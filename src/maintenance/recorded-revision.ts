@@ -6,6 +6,7 @@ import { readStoredChanges, type StoredSegment } from '../changes/segments/store
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { withStores } from '../store/stores.ts';
+import { abortAfter } from '../util/timeouts.ts';
 
 /** A running recorder saves its state more often than this. */
 const MAX_STATE_AGE_MS = 60_000;
@@ -31,7 +32,7 @@ export async function readRecordedRevision(
   );
   if (state !== undefined && now().getTime() - savedMs < MAX_STATE_AGE_MS) return state.recorded;
   try {
-    const deadline = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+    const deadline = abortAfter(timeoutMs, signal);
     const { segments, unreachable } = await withStores(config, cluster.changes.stores, logger, (stores) =>
       readStoredChanges(stores, cluster.name, deadline),
     );

@@ -1,5 +1,4 @@
 /** Reads revision timestamps and proof results from the stored backups. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { currentGeneration } from '../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
@@ -8,6 +7,7 @@ import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { RecordedDifference } from '../etcd/hashkv/recorded-difference.ts';
 import { withStores } from '../store/stores.ts';
+import { raceTimeout } from '../util/timeouts.ts';
 import { proofHistory } from '../verify/proof/history.ts';
 import type { ClusterState, RevisionMark } from './planner/types.ts';
 import { withoutRolledBack } from './record/marks.ts';
@@ -45,12 +45,9 @@ export async function readStoredTimes(
       ));
     return storedTimesOf(catalog);
   };
-  const failOnTimeout = async (): Promise<never> => {
-    await sleep(timeoutMs, undefined, { signal });
-    throw new WardenError('timeout', `the stores did not respond within ${timeoutMs / 1000} s`);
-  };
+  const timedOut = (): Error => new WardenError('timeout', `the stores did not respond within ${timeoutMs / 1000} s`);
   try {
-    return await Promise.race([read(), failOnTimeout()]);
+    return await raceTimeout(timeoutMs, signal, read, timedOut);
   } catch (error) {
     context.signal.throwIfAborted();
     const note = `cannot determine the times of earlier revisions, or whether a proof found different data: ${asError(error).message}`;

@@ -3,6 +3,7 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
+import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { policyOf, type Prefetched, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
 import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
@@ -38,8 +39,7 @@ const PLAN_TIMEOUT_MS = 30_000;
 
 /** @throws WardenError when no member responds in time */
 export async function reportMaintenance(cluster: ClusterConfig, context: JobContext, prefetched: Prefetched): Promise<MaintenanceReport> {
-  const deadline = AbortSignal.timeout(PLAN_TIMEOUT_MS);
-  const signal = AbortSignal.any([context.signal, deadline]);
+  const signal = abortAfter(PLAN_TIMEOUT_MS, context.signal);
   // The caller reads the stores concurrently and shows that progress instead.
   const quiet: JobContext = { ...context, signal, progress: () => undefined };
   try {
@@ -53,7 +53,7 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
     return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, quotaWarning };
   } catch (error) {
     context.signal.throwIfAborted();
-    if (!deadline.aborted) throw error;
+    if (!isTimeUp(signal)) throw error;
     throw new WardenError('timeout', `planning did not finish within ${PLAN_TIMEOUT_MS / 1000} s`, { cause: error });
   }
 }

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../util/net/ca-certificates.ts';
+import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 
 export interface OutgoingRequest {
   readonly url: string;
@@ -22,18 +23,17 @@ const MAX_REDIRECTS = 3;
 
 /** @throws WardenError `failed`, `timeout`, and the signal's reason */
 export async function post(message: OutgoingRequest, signal: AbortSignal): Promise<Reply> {
-  const deadline = AbortSignal.timeout(TIMEOUT_MS);
-  const both = AbortSignal.any([signal, deadline]);
+  const limited = abortAfter(TIMEOUT_MS, signal);
   const first = new URL(message.url);
   let at = first;
   for (let redirects = 0; ; redirects++) {
     let reply: Reply & { readonly location: string | undefined };
     try {
       // oxlint-disable-next-line no-await-in-loop
-      reply = await requestOnce(at, message, both);
+      reply = await requestOnce(at, message, limited);
     } catch (error) {
       signal.throwIfAborted();
-      if (deadline.aborted) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
+      if (isTimeUp(limited)) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
       throw new WardenError('failed', `${first.host} is unreachable: ${(error as NodeJS.ErrnoException).code ?? asError(error).name}`);
     }
     if (reply.status < 300 || reply.status > 399) return reply;

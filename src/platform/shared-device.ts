@@ -4,6 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { abortAfter } from '../util/timeouts.ts';
 import { listRunningInstances } from './instances/list.ts';
 import { matchInstances, type WantedCluster } from './instances/match.ts';
 
@@ -35,7 +36,7 @@ export async function findDataDirOnSameDevice(
   const device = await readDevice(directory);
   if (device === undefined) return undefined;
   if (configured !== undefined) return (await readDevice(configured)) === device ? configured : undefined;
-  const signal = AbortSignal.timeout(DETECTION_TIMEOUT_MS);
+  const signal = abortAfter(DETECTION_TIMEOUT_MS);
   const matches = await listRunningInstances(signal, root)
     .then((instances) => matchInstances(instances, wanted, signal, root))
     .catch(() => []);

@@ -8,6 +8,7 @@ import { asError, WardenError } from '../errors.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim } from '../format/claim.ts';
 import { type UsedSettings, valueOf } from '../platform/settings.ts';
+import { abortAfter } from '../util/timeouts.ts';
 
 // Importing node:http would load undici.
 const { createServer, get } = process.getBuiltinModule('node:http');
@@ -43,7 +44,7 @@ export async function serveClaim(claim: Claim, launch: UsedSettings): Promise<()
 /** @returns undefined if anything else listens there, such as etcd */
 export async function fetchClaim(peerUrl: string, signal: AbortSignal): Promise<Claim | undefined> {
   const { host, port } = parseEndpoint(peerUrl, false);
-  const request = get({ host, port, path: PATH, agent: false, signal: AbortSignal.any([signal, AbortSignal.timeout(FETCH_TIMEOUT_MS)]) });
+  const request = get({ host, port, path: PATH, agent: false, signal: abortAfter(FETCH_TIMEOUT_MS, signal) });
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     let body = Buffer.alloc(0);

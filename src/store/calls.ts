@@ -1,10 +1,11 @@
 /** Calls an object store with a deadline for each attempt, and retries after transient failures. */
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { raceTimeout } from '../util/timeouts.ts';
 import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Tuning } from './tuning.ts';
-import { orAbort, wait } from '../util/waiting.ts';
+import { wait } from '../util/waiting.ts';
 
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
 const MAX_CREDENTIALS_RETRIES = 2;
@@ -73,7 +74,8 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     const correct = service.corrector();
     for (let failures = 0; ;) {
       try {
-        const result = await withDeadline(signal, deadlineMs, attempt);
+        // Some parts of the SDKs ignore the signal, for example the loading of credentials.
+        const result = await raceTimeout(deadlineMs, signal, attempt);
         retryReason = undefined;
         return result;
       } catch (error) {
@@ -125,28 +127,6 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     errorOf,
     deadlineFor: (bytes) => requestTimeoutMs + (bytes / tuning.minRate) * 1000,
   };
-}
-
-export async function withDeadline<T>(signal: AbortSignal, ms: number, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-  signal.throwIfAborted();
-  const controller = new AbortController();
-  const onAbort = (): void => controller.abort(signal.reason);
-  signal.addEventListener('abort', onAbort, { once: true });
-  const timer = setTimeout(() => controller.abort(timeoutError(ms)), ms);
-  try {
-    // Some parts of the SDKs ignore the signal, for example the loading of credentials.
-    return await orAbort(work(controller.signal), controller.signal);
-  } catch (error) {
-    // The abort reason is more informative than the SDK's abort error.
-    throw controller.signal.aborted ? controller.signal.reason : error;
-  } finally {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', onAbort);
-  }
-}
-
-export function timeoutError(ms: number): Error {
-  return Object.assign(new Error(`timed out after ${Math.round(ms / 100) / 10} s`), { name: 'TimeoutError' });
 }
 
 /** The code makes the fault transient, so the request is retried. */

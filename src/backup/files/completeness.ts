@@ -1,10 +1,11 @@
 /** Determines whether the stored files are enough to build a new control plane. The reader reports files that it could not read. */
 import { lstat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { FilesGap } from '../../format/files-gap.ts';
 import type { FlagFile } from '../../platform/instances/flag-files.ts';
+import { abortAfter } from '../../util/timeouts.ts';
+import { orAbort } from '../../util/waiting.ts';
 import { READ_LIMITS } from './read.ts';
 
 /** The names in kubeadm and k0s, in MicroK8s, and in clusters that were set up with cfssl. */
@@ -42,7 +43,10 @@ function mayExist(path: string, signal: AbortSignal): Promise<boolean> {
     () => true,
     (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
   );
-  return Promise.race([found, sleep(READ_LIMITS.ms, true, { signal, ref: false })]);
+  return orAbort(found, abortAfter(READ_LIMITS.ms, signal)).catch(() => {
+    signal.throwIfAborted();
+    return true;
+  });
 }
 
 /**

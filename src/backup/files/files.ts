@@ -7,6 +7,7 @@ import type { StoredFiles } from '../../format/types.ts';
 import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { plural } from '../../util/plural.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
 import { selectFiles } from './selection.ts';
@@ -114,7 +115,7 @@ export class BackupFiles {
     try {
       const key = filesKey(this.#cluster.name, this.#id);
       await store.put(key, this.#object.body, {
-        signal: AbortSignal.any([signal, this.#stop.signal, AbortSignal.timeout(UPLOAD_TIMEOUT_MS)]),
+        signal: abortAfter(UPLOAD_TIMEOUT_MS, signal, this.#stop.signal),
       });
       this.#storedCount += 1;
       logger.debug({ id: this.#id, store: store.name, bytes: this.#object.body.length }, 'files stored');

@@ -6,6 +6,7 @@ import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
+import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
@@ -52,17 +53,16 @@ export class FilesReader {
   readonly #signal: AbortSignal;
   readonly #limits: ReadLimits;
   readonly #aborted: Promise<never>;
-  readonly #timeout: AbortSignal;
+  readonly #limited: AbortSignal;
   readonly #onFile: FileObserver | undefined;
 
   constructor(signal: AbortSignal, limits: ReadLimits = READ_LIMITS, onFile?: FileObserver) {
     this.#signal = signal;
     this.#onFile = onFile;
     this.#limits = limits;
-    this.#timeout = AbortSignal.timeout(limits.ms);
-    const either = AbortSignal.any([signal, this.#timeout]);
+    this.#limited = abortAfter(limits.ms, signal);
     this.#aborted = new Promise((_, reject) => {
-      either.addEventListener('abort', () => reject(asError(either.reason)), { once: true });
+      this.#limited.addEventListener('abort', () => reject(asError(this.#limited.reason)), { once: true });
     });
     this.#aborted.catch(() => undefined); // it is awaited only in races
   }
@@ -76,7 +76,7 @@ export class FilesReader {
     this.#signal.throwIfAborted();
     const found = new Map<string, FoundEntry>();
     for (const path of paths) {
-      if (this.#timeout.aborted) this.#report(path, this.#timeoutReason());
+      if (isTimeUp(this.#limited)) this.#report(path, this.#timeoutReason());
       else if (await this.#find(path, found)) this.paths.push(path);
     }
     for (const each of found.values()) yield* this.#entry(each);
@@ -157,7 +157,7 @@ export class FilesReader {
 
   async #readContent(path: string): Promise<{ readonly stats: BigIntStats; readonly content: Buffer }> {
     for (let attempt = 1; ; attempt++) {
-      if (this.#timeout.aborted) throw asError(this.#timeout.reason);
+      if (isTimeUp(this.#limited)) throw asError(this.#limited.reason);
       // Without these flags, open would follow a symlink, or block on a FIFO, that has just replaced the file.
       const opening = open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
       const closed = (): Promise<void> => opening.then((handle) => handle.close()).catch(() => undefined);
@@ -183,7 +183,7 @@ export class FilesReader {
   #fail(path: string, thrown: unknown): void {
     this.#signal.throwIfAborted();
     const { code } = thrown as NodeJS.ErrnoException;
-    this.#report(path, this.#timeout.aborted ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message));
+    this.#report(path, isTimeUp(this.#limited) ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message));
   }
 
   #timeoutReason(): string {

@@ -6,6 +6,7 @@ import { asError } from '../../errors.ts';
 import { isWithin } from '../../data-dir/mounts.ts';
 import { isMissing } from '../../platform/instances/files.ts';
 import { type FlagFile, listFlagFiles } from '../../platform/instances/flag-files.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { caKeyPathOf } from './completeness.ts';
 
@@ -38,7 +39,7 @@ export async function selectFiles(
   root = '/',
 ): Promise<FileSelection> {
   // A hung file system must not block the backup.
-  const limited = AbortSignal.any([signal, AbortSignal.timeout(SEARCH_TIMEOUT_MS)]);
+  const limited = abortAfter(SEARCH_TIMEOUT_MS, signal);
   try {
     return await orAbort(selectByFlags(configured, urls, limited, root), limited);
   } catch (error) {

@@ -19,6 +19,7 @@ import { parseKey } from '../../format/object-keys.ts';
 import { prefixView } from '../../store/prefix-view.ts';
 import { openStores } from '../../store/stores.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { inventoryOf, verificationPolicy } from './inventory.ts';
 import type { BackupLimit } from './limits.ts';
 import { PrefixSearch } from './prefix-search.ts';
@@ -92,7 +93,7 @@ export async function scanStores(
   context: JobContext,
 ): Promise<DiscoveryResult> {
   const { config, signal, progress, now } = context;
-  const deadline = AbortSignal.any([signal, AbortSignal.timeout(SCAN_TIMEOUT_MS)]);
+  const deadline = abortAfter(SCAN_TIMEOUT_MS, signal);
   const own = new Set(configured);
   const clusters: ScannedCluster[] = [];
   const failed: Record<string, string> = {};

@@ -11,6 +11,7 @@ import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, successionsAround, winnerOf } from '../../format/succession.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { probeKeptQuorum } from './contest.ts';
 import { findDisputes } from './disputes.ts';
 import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
@@ -46,7 +47,7 @@ export async function assessSuccession(
 ): Promise<SuccessionState> {
   const { signal } = context;
   const clusterId = hex(view.clusterId);
-  const limited = (): KeyOptions => ({ keyPrefix, signal: AbortSignal.any([signal, AbortSignal.timeout(contactMs ?? READ_TIMEOUT_MS)]) });
+  const limited = (): KeyOptions => ({ keyPrefix, signal: abortAfter(contactMs ?? READ_TIMEOUT_MS, signal) });
   const statuses = statusesOf(view).toSorted((a, b) => Number(b.raftAppliedIndex - a.raftAppliedIndex));
   const endpoint = statuses[0]?.endpoint;
   const served = endpoint === undefined ? undefined : await readSuccession(access, endpoint, limited()).catch(() => undefined);

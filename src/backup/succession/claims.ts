@@ -4,14 +4,14 @@ import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim, standingClaimsOf
 import { checksPrefix, claimKey, parseKey } from '../../format/object-keys.ts';
 import type { Succession } from '../../format/succession.ts';
 import type { Store } from '../../store/types.ts';
-import { listSuccessions, type StoresContext, withinTimeout } from './in-stores.ts';
+import { listSuccessions, type StoresContext, askStore } from './in-stores.ts';
 
 /** @returns the stores that are worth reading. A store that may not be written can still show a rival. */
 export async function publishClaim(stores: readonly Store[], cluster: string, claim: Claim, context: StoresContext): Promise<Store[]> {
   if (claim.predecessors.length === 0) return [];
   const key = claimKey(cluster, claim.successor, claim.serial);
   const results = await Promise.all(
-    stores.map((store) => withinTimeout(store, context, ({ signal }) => store.put(key, encodeClaim(claim), { signal }))),
+    stores.map((store) => askStore(store, context, ({ signal }) => store.put(key, encodeClaim(claim), { signal }))),
   );
   const hangs = (result: unknown): boolean => result instanceof WardenError && result.code === 'store-slow';
   return stores.filter((_, index) => !hangs(results[index]));
@@ -25,7 +25,7 @@ export async function listClaims(
 ): Promise<{ readonly claims: readonly Claim[]; readonly isComplete: boolean }> {
   const results = await Promise.all(
     stores.map((store) =>
-      withinTimeout(store, context, async ({ signal }) => {
+      askStore(store, context, async ({ signal }) => {
         const claims: Claim[] = [];
         for await (const { key, size } of store.list(checksPrefix(cluster, 'claims'), { signal })) {
           const isClaim = parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES;

@@ -12,6 +12,7 @@ import { checksPrefix } from '../../format/object-keys.ts';
 import { isKnownTo, mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 
 export type StoresContext = Omit<JobContext, 'progress'>;
 
@@ -28,7 +29,7 @@ const PEEK_TIMEOUT_MS = 5_000;
 
 /** Reads only the facts about generations, so it is cheap enough to poll. */
 export async function listSuccessions(stores: readonly Store[], cluster: string, context: StoresContext): Promise<StoredSuccessions> {
-  const results = await Promise.all(stores.map((store) => withinTimeout(store, context, (limited) => readFacts(store, cluster, limited))));
+  const results = await Promise.all(stores.map((store) => askStore(store, context, (limited) => readFacts(store, cluster, limited))));
   return {
     records: mergeSuccessions(results.flatMap((result) => (result instanceof Error ? [] : successionsOf(result)))),
     unreachable: results.flatMap((error, index) => (error instanceof Error ? [{ store: stores[index]!.name, error }] : [])),
@@ -37,7 +38,7 @@ export async function listSuccessions(stores: readonly Store[], cluster: string,
 
 /** Returns the records of those stores that respond quickly, for a command that must work without stores. */
 export async function peekSuccessions({ name, backup }: ClusterConfig, context: StoresContext): Promise<Succession[]> {
-  const limited = { ...context, signal: AbortSignal.any([context.signal, AbortSignal.timeout(PEEK_TIMEOUT_MS)]) };
+  const limited = { ...context, signal: abortAfter(PEEK_TIMEOUT_MS, context.signal) };
   const results = await Promise.allSettled(
     backup.stores.map((store) => withStores(context.config, [store], context.logger, (stores) => listSuccessions(stores, name, limited))),
   );
@@ -57,7 +58,7 @@ export function publishSuccessions(
 ): Promise<readonly FactOutcome[]> {
   return Promise.all(
     stores.map(async (store) => {
-      const result = await withinTimeout(store, context, (limited) => publishTo(store, cluster, records, limited));
+      const result = await askStore(store, context, (limited) => publishTo(store, cluster, records, limited));
       return result instanceof Error ? { store: store.name, error: result } : result;
     }),
   );
@@ -91,14 +92,14 @@ async function readFacts(store: Store, cluster: string, context: StoresContext):
 }
 
 /** @throws only when the signal aborts */
-export async function withinTimeout<T>(
+export async function askStore<T>(
   { name }: Store,
   context: StoresContext,
   work: (context: StoresContext) => Promise<T>,
 ): Promise<T | Error> {
-  const timeout = AbortSignal.timeout(STORE_TIMEOUT_MS);
-  const result = await work({ ...context, signal: AbortSignal.any([context.signal, timeout]) }).catch(asError);
+  const limited = abortAfter(STORE_TIMEOUT_MS, context.signal);
+  const result = await work({ ...context, signal: limited }).catch(asError);
   context.signal.throwIfAborted();
-  if (!(result instanceof Error) || !timeout.aborted) return result;
+  if (!(result instanceof Error) || !isTimeUp(limited)) return result;
   return new WardenError('store-slow', `${name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
 }

@@ -9,6 +9,7 @@ import { hex } from '../../etcd/ids.ts';
 import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
 import type { Succession } from '../../format/succession.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { type KeyOptions, readSuccession, type ServedSuccessions } from './in-etcd.ts';
 
 /** A member that responds. IDs are in hex. */
@@ -59,7 +60,7 @@ export function dialable(access: ClusterAccess, url: string): string | undefined
 
 async function probeAddress(access: ClusterAccess, endpoint: string, options: AddressProbeOptions): Promise<MemberResponse | undefined> {
   const { keyPrefix, signal, contactMs = CONTACT_TIMEOUT_MS } = options;
-  const limited = (ms = RESPONSE_TIMEOUT_MS): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
+  const limited = (ms = RESPONSE_TIMEOUT_MS): AbortSignal => abortAfter(ms, signal);
   // A token of this cluster is not valid in another, so the first calls go without one.
   const anonymous = withoutLogin(access);
   const read = (through: ClusterAccess, ms?: number): Promise<ServedSuccessions | undefined> =>
@@ -98,7 +99,7 @@ export async function fetchMemberClock(access: ClusterAccess, endpoint: string, 
   });
   try {
     const { metrics = {} } = access;
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]);
+    const limited = abortAfter(RESPONSE_TIMEOUT_MS, signal);
     const { content, date } = await fetchMetricsPage(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), parser, limited);
     const nowMs = Date.parse(date ?? '');
     return Number.isNaN(nowMs) ? undefined : { nowMs, uptimeMs: nowMs - content * 1000 };

@@ -10,7 +10,7 @@ import { withChangesStores } from '../../changes/cluster-changes.ts';
 import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
-import { type StoresContext, withinTimeout } from './in-stores.ts';
+import { type StoresContext, askStore } from './in-stores.ts';
 
 export interface StoredWrite {
   readonly kind: 'backup' | 'changes';
@@ -87,7 +87,7 @@ async function readWrites(
 ): Promise<{ readonly writes: readonly StoredWrite[]; readonly responding: readonly Store[] }> {
   const results = await Promise.all(
     stores.map((store) =>
-      withinTimeout(store, context, async (limited) => {
+      askStore(store, context, async (limited) => {
         const { backups, unreachable } = await readTrustedCatalog([store], cluster, limited);
         if (unreachable[0] !== undefined) throw unreachable[0].error;
         return { store, backups, segments: await listSegments(store, cluster, limited) };

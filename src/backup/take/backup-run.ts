@@ -9,6 +9,7 @@ import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { backupLockPurpose } from '../../format/released-texts.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { Destinations } from './destinations.ts';
 import type { HistoryRequest, LineageAssignment } from './generation.ts';
 import type { BackupResult } from './manifest.ts';
@@ -94,7 +95,7 @@ export function openRun(request: BackupRequest, stores: readonly Store[], contex
   const cluster = clusterOf(context.config, request.cluster);
   const { keyPrefix, backup } = cluster;
   const access = accessOf(cluster);
-  const timeoutSignal = AbortSignal.timeout(backup.timeoutMs);
+  const timeoutSignal = abortAfter(backup.timeoutMs);
   const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, logger }) : undefined;
   const purpose = backupLockPurpose(cluster.name);
   const targets = stores.filter(({ name }) => backup.baseStores?.includes(name) !== true);

@@ -2,6 +2,7 @@
 import { collectGarbage } from '../../archive/free-memory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { Manifest } from '../../format/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { AttemptResult } from './attempt.ts';
 import type { StoreResult } from './uploads.ts';
 import type { BackupRun } from './backup-run.ts';
@@ -53,7 +54,6 @@ function isLeftToDaemon({ cluster, deadlineMs }: BackupRun, { hasRecords }: { re
 
 /** Indexing also ends at the deadline. It needs no member, so it ignores the cluster lock. */
 function createIndexSignal({ callerSignal, timeoutSignal, deadlineMs }: BackupRun): AbortSignal {
-  const signals = [callerSignal, timeoutSignal];
-  if (deadlineMs !== undefined) signals.push(AbortSignal.timeout(Math.max(0, deadlineMs - Date.now())));
-  return AbortSignal.any(signals);
+  if (deadlineMs === undefined) return AbortSignal.any([callerSignal, timeoutSignal]);
+  return abortAfter(Math.max(0, deadlineMs - Date.now()), callerSignal, timeoutSignal);
 }

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorDetails } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { UploadResult } from './uploads.ts';
 import { type UnavailableStore, SLOW_STORE_GRACE_MS } from './destinations.ts';
@@ -28,7 +29,7 @@ export function uploadToRecovered(
 ): Promise<UploadResult>[] {
   return unavailable.map(async ({ store, error }): Promise<UploadResult> => {
     while (await pause(pauseMs, stopSignal)) {
-      const signal = AbortSignal.any([stopSignal, AbortSignal.timeout(SLOW_STORE_GRACE_MS)]);
+      const signal = abortAfter(SLOW_STORE_GRACE_MS, stopSignal);
       const hasRecovered = await succeeds(store.check(neededBytes, { signal }));
       if (hasRecovered && !stopSignal.aborted) return await upload(store);
     }

@@ -25,6 +25,7 @@ import { StoreFull } from '../../store/store-full.ts';
 import { withStores } from '../../store/stores.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/spool-directory.ts';
@@ -87,7 +88,7 @@ async function hasNewerBackup(stores: readonly Store[], { cluster, backups, anom
   if (newest === undefined) return false;
   const known = new Set([...backups.map(({ id }) => id), ...anomalies.map(({ key }) => idOfManifest(key))]);
   const options = {
-    signal: AbortSignal.any([signal, AbortSignal.timeout(SLOW_STORE_TIMEOUT_MS)]),
+    signal: abortAfter(SLOW_STORE_TIMEOUT_MS, signal),
     startAfter: backupPrefix(cluster, newest.id),
   };
   // IDs start with the year, so this prefix skips the checks and the change log.

@@ -2,6 +2,7 @@
 import type { Config } from '../../config/types.ts';
 import { clusterPrefix, dataKey, manifestKey } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { hasCompleteCopy } from '../copies.ts';
 import type { Catalog, StoreExpiry } from '../types.ts';
 
@@ -48,7 +49,7 @@ async function queryRules(
     { key: dataKey(cluster, id, manifest.stored.encryption), size: manifest.stored.bytes },
     { key: manifestKey(cluster, id, manifest.revision), size: JSON.stringify(manifest).length },
   ];
-  const options = { signal: AbortSignal.any([signal, AbortSignal.timeout(RULES_TIMEOUT_MS)]) };
+  const options = { signal: abortAfter(RULES_TIMEOUT_MS, signal) };
   try {
     const ofBackups = await readExpiry(objects, options);
     const ofChanges = await readExpiry([{ key: `${clusterPrefix(cluster)}changes/` }], options);

@@ -5,6 +5,7 @@ import { FACT_MAX_BYTES } from '../../format/facts.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../../format/object-keys.ts';
 import { MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import type { Refusal, Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { checkRemoval, checkReplacement, type RemovalRequest } from './removal-guard.ts';
 
 export interface KeptObject extends Refusal {
@@ -104,7 +105,7 @@ async function listObjects(store: Store, { cluster, id, keepFiles, signal }: Bac
  */
 async function republish(store: Store, manifests: ReadonlyMap<string, Buffer>, dataKeys: readonly string[]): Promise<boolean> {
   await putBack(store, manifests, MANIFEST_LOST_HINT);
-  const signal = AbortSignal.timeout(PUT_BACK_TIMEOUT_MS);
+  const signal = abortAfter(PUT_BACK_TIMEOUT_MS);
   const found = await Promise.allSettled(dataKeys.map((key) => store.head(key, { signal })));
   // If the store cannot tell, the manifest stays.
   const hasLostData = found.length > 0 && found.every((head) => head.status === 'fulfilled' && head.value === undefined);
@@ -131,7 +132,7 @@ const CHECK_LOST_HINT =
   'the copy is damaged, although `etcd-warden list` no longer reports the damage: run `etcd-warden verify` for this backup';
 
 async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: string): Promise<void> {
-  const signal = AbortSignal.timeout(PUT_BACK_TIMEOUT_MS);
+  const signal = abortAfter(PUT_BACK_TIMEOUT_MS);
   for (const [key, body] of bodies) {
     try {
       await store.put(key, body, { signal });

@@ -16,6 +16,7 @@ import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
 import { requireHeadroom } from '../../store/local/headroom.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { Break } from './revision-chain.ts';
 import { Checkpoints, type PredictStall } from './checkpoints.ts';
 import { openUploads } from './deliver.ts';
@@ -131,7 +132,7 @@ class RecordJob {
     this.#context = context;
     this.#directory = changesDirectory(config, cluster);
     this.#listingSlots = listingSlots([...stores.backups, ...stores.changes].map(({ location }) => location).join(' '));
-    this.#stop = AbortSignal.any([signal, AbortSignal.timeout(MAX_RUN_MS)]);
+    this.#stop = abortAfter(MAX_RUN_MS, signal);
     this.#checkpoints = new Checkpoints(cluster, predictStall, context);
     this.#authMonitor = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
     this.#uploads = openUploads(cluster, stores.changes, { config, logger, signal: this.#limit.signal });

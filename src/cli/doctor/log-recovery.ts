@@ -6,6 +6,7 @@ import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { type Succession, successionsAround } from '../../format/succession.ts';
 import { assessSuccession } from '../../backup/succession/assess.ts';
 import { peekSuccessions } from '../../backup/succession/in-stores.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { Invocation } from '../command.ts';
 
 const PROBE_TIMEOUT_MS = 10_000;
@@ -37,7 +38,7 @@ async function findRecords({ loadWithStores, context }: RecoveryInvocation): Pro
     const stored = await peekSuccessions(cluster, { ...context, config });
     if (!hasConnection) return stored;
     const access = accessOf(cluster);
-    const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+    const signal = abortAfter(PROBE_TIMEOUT_MS, context.signal);
     const view = await probeCluster(access, { signal }).catch(() => undefined);
     if (view === undefined) return stored;
     return [...stored, ...(await assessSuccession(access, view, { keyPrefix: cluster.keyPrefix, stored }, context)).records];

@@ -4,6 +4,8 @@ import { asError } from '../../errors.ts';
 import type { Coordination } from '../../etcd/coordination/coordination.ts';
 import type { Leadership as Elected } from '../../etcd/coordination/leader-election.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { abortAfter } from '../../util/timeouts.ts';
+import { orAbort } from '../../util/waiting.ts';
 
 /**
  * `leader`: this daemon was elected. `standby`: another daemon was elected and does the work. `alone`: no election is
@@ -68,8 +70,7 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
   return async () => {
     stopped = true;
     await opened;
-    const timeout = new Promise<void>((resolve) => setTimeout(resolve, RESIGN_TIMEOUT_MS).unref());
     const closed = coordination?.close().catch((error: unknown) => logger.debug({ error: asError(error) }, 'the daemon could not resign'));
-    await Promise.race([timeout, closed]);
+    await orAbort(closed, abortAfter(RESIGN_TIMEOUT_MS)).catch(() => undefined);
   };
 };

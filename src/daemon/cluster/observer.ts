@@ -13,6 +13,7 @@ import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
 import { lastingDivergence } from '../../etcd/cluster/divergence.ts';
@@ -187,7 +188,7 @@ export class Observer {
     const { observe, logger, metrics, stopping } = this.#context;
     const cluster = this.#config.name;
     try {
-      const view = await observe(this.#config, AbortSignal.any([stopping, AbortSignal.timeout(PROBE_TIMEOUT_MS)]));
+      const view = await observe(this.#config, abortAfter(PROBE_TIMEOUT_MS, stopping));
       recordView(metrics, cluster, view);
       return view;
     } catch (error) {

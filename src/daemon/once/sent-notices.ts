@@ -9,6 +9,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import { integer, list, oneOf, record, text } from '../../format/json-readers.ts';
 import type { Condition } from '../../notify/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 
 /** It has no text, because messages name paths and addresses that etcd's other users need not see. */
 export interface SentNotice {
@@ -49,7 +50,7 @@ export async function updateSentNotices(
     let keys: KeysClient | undefined;
     try {
       keys = new KeysClient(accessOf(cluster));
-      return await call(keys, AbortSignal.any([signal, AbortSignal.timeout(ETCD_TIMEOUT_MS)]));
+      return await call(keys, abortAfter(ETCD_TIMEOUT_MS, signal));
     } catch (error) {
       logger.warn({ error: asError(error) }, 'cannot keep the record of notifications in etcd; the next run may repeat them');
       return undefined;

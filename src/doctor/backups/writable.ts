@@ -4,6 +4,7 @@ import { asError, errorDetails } from '../../errors.ts';
 import { findMixedOwners } from '../../store/local/owners.ts';
 import { testStores } from '../../store/connection-test.ts';
 import type { Store } from '../../store/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { Finding } from '../types.ts';
 import { failureText } from './facts.ts';
 
@@ -31,7 +32,7 @@ export async function testWrite(
   const refused = (measured: string): WriteTestResult => ({
     finding: { code: 'store-refuses', subject: name, measured: `store ${name}: ${measured}` },
   });
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(WRITE_TEST_TIMEOUT_MS)]);
+  const signal = abortAfter(WRITE_TEST_TIMEOUT_MS, context.signal);
   try {
     await store.check(nextBytes, { signal });
     const [tried] = await testStores([store], { signal, progress: context.progress });

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { connect, createSecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
 import type { Endpoint } from '../../etcd/transport/endpoint.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
 
 export interface HandshakeOptions {
   readonly signal: AbortSignal;
@@ -44,16 +45,9 @@ export async function fetchCertificate(
   socket.once('secureConnect', () => resolve('the port presents no certificate'));
   socket.on('error', (error) => resolve(asError(error).message));
   socket.once('close', () => resolve('the port closed the connection'));
-  const timer = setTimeout(() => resolve(`no response within ${timeoutMs} ms`), timeoutMs);
-  const stop = (): void => resolve('interrupted');
-  signal.addEventListener('abort', stop, { once: true });
-  if (signal.aborted) stop();
-  try {
-    const reason = await promise;
-    return found ?? reason;
-  } finally {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', stop);
-    socket.destroy();
-  }
+  const reason = await raceTimeout(timeoutMs, signal, () => promise).catch(() =>
+    signal.aborted ? 'interrupted' : `no response within ${timeoutMs} ms`,
+  );
+  socket.destroy();
+  return found ?? reason;
 }

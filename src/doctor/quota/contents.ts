@@ -7,6 +7,7 @@ import { integer, list, record, text } from '../../format/json-readers.ts';
 import { openCopies } from '../../inspect/copies.ts';
 import { openKeyIndex } from '../../inspect/index/open.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { CheckContext } from '../types.ts';
 import type { Contents } from './types.ts';
@@ -47,7 +48,7 @@ function newestOf({ catalog }: StoredBackups, { view }: CheckContext): Backup | 
 }
 
 async function readContents(backup: Backup, { stores }: StoredBackups, { cluster, context }: CheckContext): Promise<Contents | undefined> {
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(INDEX_READ_TIMEOUT_MS)]);
+  const signal = abortAfter(INDEX_READ_TIMEOUT_MS, context.signal);
   const identities = await loadIdentities(cluster);
   const snapshot = await openCopies(backup, { stores, identities, signal });
   try {

@@ -1,4 +1,5 @@
 /** Reads the stored member list of each member in turn, from the start of a snapshot stream. */
+import { abortAfter } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
@@ -48,7 +49,7 @@ export async function streamLists(checkContext: CheckContext): Promise<StreamedL
     await withClusterLock(coordination, options, context.signal, async (lock) => {
       lock.requireCluster(view.clusterId);
       for (const source of sources) {
-        const signal = AbortSignal.any([context.signal, lock.signal, AbortSignal.timeout(backup.timeoutMs)]);
+        const signal = abortAfter(backup.timeoutMs, context.signal, lock.signal);
         try {
           const found = await readOne(source, checkContext, signal);
           stored.set(source.member.id, found.differences);

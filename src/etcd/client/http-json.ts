@@ -1,5 +1,6 @@
 /** Reads a JSON page from a member's client port. Sends no password and follows no redirects. */
 import type { IncomingMessage } from 'node:http';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
 
@@ -22,7 +23,7 @@ export async function fetchJson(
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Promise<JsonResponse | undefined> {
   const address = credentialsOf(access).parse(endpoint);
-  const options = { agent: false, signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]) } as const;
+  const options = { agent: false, signal: abortAfter(timeoutMs, signal) } as const;
   // Importing node:http would also load fetch, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(address.secure ? 'node:https' : 'node:http');
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();

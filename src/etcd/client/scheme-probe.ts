@@ -1,5 +1,6 @@
 /** Distinguishes a wrong URL scheme from a member that is down. Neither responds, but only the latter is an emergency. */
 import type { RequestOptions } from 'node:http';
+import { abortAfter } from '../../util/timeouts.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 import type { ProbeLimits } from '../cluster/address-probes.ts';
 
@@ -13,7 +14,7 @@ export async function probeOtherScheme(url: string, { signal, timeoutMs }: Probe
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const options: RequestOptions & { rejectUnauthorized: boolean } = {
     agent: false,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    signal: abortAfter(timeoutMs, signal),
     rejectUnauthorized: false,
   };
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');

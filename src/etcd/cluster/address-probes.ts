@@ -7,6 +7,7 @@ import type { RequestOptions } from 'node:http';
 import { networkInterfaces } from 'node:os';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
+import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
 import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
@@ -88,7 +89,7 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
   const secure = url.startsWith('https:');
   const options: RequestOptions & { rejectUnauthorized?: boolean } = {
     agent: false,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    signal: abortAfter(timeoutMs, signal),
     ...(secure ? { ...(await loadClientContext(tls)), rejectUnauthorized: false } : {}),
   };
   // Importing node:http reads all its exports, and some of them load undici, which takes 70 ms.
@@ -205,9 +206,6 @@ export async function resolvesToThisHost(url: string, { signal, timeoutMs }: Pro
   if (isLoopback(endpoint)) return true;
   const own = new Set(Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address) ?? []));
   if (own.has(endpoint.host)) return true;
-  const { promise: timedOut, resolve } = Promise.withResolvers<undefined>();
-  const timer = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
-  timer.addEventListener('abort', () => resolve(undefined), { once: true });
-  const found = await Promise.race([lookup(endpoint.host, { all: true }).catch(() => undefined), timedOut]);
+  const found = await raceTimeout(timeoutMs, signal, () => lookup(endpoint.host, { all: true })).catch(() => undefined);
   return found?.some(({ address }) => own.has(address)) === true;
 }

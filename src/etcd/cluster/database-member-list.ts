@@ -3,6 +3,7 @@
  * grpc-proxy lists itself instead of the members, but both serve snapshots.
  */
 import { asError } from '../../errors.ts';
+import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { withMember } from '../client/member-client.ts';
 import type { ClusterAccess, ListedMember, MemberStatus } from '../types.ts';
 
@@ -29,8 +30,7 @@ export async function fetchMemberListFromDatabase(
   const cached = cache.get(access);
   if (cached?.clusterId === clusterId && performance.now() < cached.untilMs) return cached.members;
   const { streamStoredList } = await import('./stored-members.ts');
-  const deadline = AbortSignal.timeout(timeoutMs);
-  const timeoutSignal = AbortSignal.any([deadline, ...(signal === undefined ? [] : [signal])]);
+  const timeoutSignal = abortAfter(timeoutMs, signal);
   try {
     const stored = await withMember(access, endpoint, (client) =>
       streamStoredList(client, { signal: timeoutSignal, maxRate: 0, onProgress: () => {} }),
@@ -39,7 +39,8 @@ export async function fetchMemberListFromDatabase(
     cache.set(access, { clusterId, members, untilMs: performance.now() + CACHE_TTL_MS });
     return members;
   } catch (error) {
-    if (deadline.aborted && !retries) cache.set(access, { clusterId, members: asError(error), untilMs: performance.now() + CACHE_TTL_MS });
+    if (isTimeUp(timeoutSignal) && !retries)
+      cache.set(access, { clusterId, members: asError(error), untilMs: performance.now() + CACHE_TTL_MS });
     return asError(error);
   }
 }

@@ -1,5 +1,6 @@
 /** Tells a port on which nothing listens from one that this host cannot reach. */
 import { connect } from 'node:net';
+import { abortAfter } from '../../util/timeouts.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 
 /** `refused`: the port refuses connections. `unknown`: it neither accepts nor refuses them. */
@@ -15,7 +16,7 @@ export function probePort(url: string, signal: AbortSignal, timeoutMs = PORT_PRO
   const socket = connect({
     host,
     port,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    signal: abortAfter(timeoutMs, signal),
     autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
   });
   socket.once('connect', () => resolve('open'));

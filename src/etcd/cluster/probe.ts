@@ -20,7 +20,7 @@ import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clust
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
-import { withTimeout } from '../../util/timeouts.ts';
+import { abortAfter, isTimeUp, withTimeout } from '../../util/timeouts.ts';
 import { detectDivergence } from './divergence-probe.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -265,9 +265,9 @@ class ClusterProbe {
     const delayMs = Math.min(TCP_CHECK_DELAY_MS, Math.floor(dialTimeoutMs / 4));
     const tcpCheck = sleep(delayMs, undefined, { signal })
       .then(async () => {
-        const timeout = AbortSignal.timeout(dialTimeoutMs - delayMs);
-        const listens = await isListening(url, { signal: AbortSignal.any([signal, timeout]), timeoutMs: dialTimeoutMs });
-        return { listens, hasTimedOut: !listens && timeout.aborted };
+        const limited = abortAfter(dialTimeoutMs - delayMs, signal);
+        const listens = await isListening(url, { signal: limited, timeoutMs: dialTimeoutMs });
+        return { listens, hasTimedOut: !listens && isTimeUp(limited) };
       })
       .catch(() => ({ listens: true, hasTimedOut: false }));
     const status = this.#client(url).status(signal).catch(asError);

@@ -5,6 +5,7 @@
  */
 import type { JobContext } from '../../context.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { keyText } from '../kv/keys-client.ts';
 import { MemberClient } from '../client/member-client.ts';
 import type { RangePage } from '../transport/range-page.ts';
@@ -38,7 +39,7 @@ export async function compareByKey(
   { voters, revision }: { readonly voters: number; readonly revision: bigint },
   { access, context }: { readonly access: ClusterAccess; readonly context: Pick<JobContext, 'signal' | 'progress'> },
 ): Promise<KeyDifferences | undefined> {
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(COMPARISON_TIMEOUT_MS)]);
+  const signal = abortAfter(COMPARISON_TIMEOUT_MS, context.signal);
   const clients = members.map(({ endpoint = '' }) => new MemberClient(access, endpoint));
   const found = new Map<bigint, string>();
   context.progress({ step: 'compare', message: `comparing the keys of ${members.map(labelOf).join(', ')}` });

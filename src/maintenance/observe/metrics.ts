@@ -6,6 +6,7 @@ import { explainCall } from '../../etcd/client/call-errors.ts';
 import { metricsTls, metricsUrl } from '../../etcd/client/metrics-address.ts';
 import { type MetricsPage, type MetricsParser, fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
+import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { metricsParser, type MetricsReading } from './metrics-parser.ts';
 
 const TIMEOUT_MS = 5_000;
@@ -49,26 +50,25 @@ export function openPages(access: ClusterAccess, config: MaintenanceConfig['metr
   return {
     async read(endpoint, parser, { signal, member, timeoutMs = member?.isSilent === true ? access.requestTimeoutMs : TIMEOUT_MS } = {}) {
       const url = metricsUrl(endpoint, config.url);
-      const deadline = AbortSignal.timeout(timeoutMs);
-      const stop = signal === undefined ? deadline : AbortSignal.any([signal, deadline]);
+      const limited = abortAfter(timeoutMs, signal);
       try {
-        const page = await fetchMetricsPage(url, tls, parser, stop);
+        const page = await fetchMetricsPage(url, tls, parser, limited);
         const { memberId } = page.content;
         // The address may be a load balancer, or `maintenance.metricsUrl` may lack {host}.
         if (member !== undefined && memberId !== undefined && memberId !== member.id)
           throw new WardenError('etcd-failed', `this address serves the metrics of a different member, ${memberId}`);
         return page;
       } catch (error) {
-        throw explain(error, url, { signal, timeoutMs }, deadline);
+        throw explain(error, url, { signal, timeoutMs }, limited);
       }
     },
   };
 }
 
-function explain(thrown: unknown, url: URL, { signal, timeoutMs }: MetricsOptions, deadline: AbortSignal): WardenError {
+function explain(thrown: unknown, url: URL, { signal, timeoutMs }: MetricsOptions, limited: AbortSignal): WardenError {
   if (thrown instanceof WardenError) return thrown;
   const call = { endpoint: url.origin, method: `GET ${url.pathname}`, user: undefined, signal };
-  if (deadline.aborted && !signal?.aborted)
+  if (isTimeUp(limited) && !signal?.aborted)
     return new WardenError('timeout', `${url.href} did not respond within ${timeoutMs} ms`, { cause: thrown });
   // Wrap it as a gRPC error, so that refused connections get the same messages as everywhere else.
   const error = asError(thrown);

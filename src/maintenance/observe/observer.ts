@@ -14,6 +14,7 @@ import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
 import { pausesWholeCluster } from '../planner/gates-single-member.ts';
 import { isLimitedByQuota, needsLiveCount } from '../planner/quota/pressure.ts';
@@ -70,7 +71,7 @@ export function openObserver(options: ObserverOptions): Observer {
   let autoCompaction: Promise<ClusterState['autoCompaction']> | undefined;
 
   async function probe(signal: AbortSignal): Promise<Observation> {
-    const stop = AbortSignal.any([signal, closed.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+    const stop = abortAfter(PROBE_TIMEOUT_MS, signal, closed.signal);
     try {
       return await probeOnce(stop);
     } catch (error) {

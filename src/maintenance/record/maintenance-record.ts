@@ -12,6 +12,7 @@ import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { replaceSmallFile } from '../../store/local/small-file.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { MaintenanceHistory } from '../planner/types.ts';
 import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
 import { merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
@@ -135,7 +136,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
 
   async function tryInEtcd(operation: 'read' | 'write', signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
     try {
-      await work(AbortSignal.any([signal, AbortSignal.timeout(ETCD_TIMEOUT_MS)]));
+      await work(abortAfter(ETCD_TIMEOUT_MS, signal));
     } catch (error) {
       signal.throwIfAborted();
       const fields = { err: asError(error), key: key.toString() };

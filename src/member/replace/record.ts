@@ -11,6 +11,7 @@ import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { hex } from '../../etcd/ids.ts';
 import { replaceSmallFile } from '../../store/local/small-file.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { ReplaceRecord } from './types.ts';
 
 export interface ReplaceRecordStore {
@@ -55,12 +56,13 @@ export function openRecordStore({
       return undefined;
     }
   }
-  const withTimeout = (signal: AbortSignal): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
 
   return {
     async read(signal) {
       const [fromEtcd, fromFile] = await Promise.all([
-        bestEffort('cannot read the replacement record from etcd', signal, () => maintenanceClient.readKey(key, withTimeout(signal))),
+        bestEffort('cannot read the replacement record from etcd', signal, () =>
+          maintenanceClient.readKey(key, abortAfter(REQUEST_TIMEOUT_MS, signal)),
+        ),
         bestEffort('no replacement record in the state directory', signal, () => readFile(path, 'utf8')),
       ]);
       const records = [fromEtcd, fromFile].flatMap((text) => (text === undefined ? [] : (decodeReplaceRecord(text) ?? [])));
@@ -75,7 +77,7 @@ export function openRecordStore({
         return 'state' as const;
       });
       const inEtcd = await bestEffort('cannot write the replacement record to etcd', signal, async () => {
-        await maintenanceClient.writeKey(key, text, withTimeout(signal));
+        await maintenanceClient.writeKey(key, text, abortAfter(REQUEST_TIMEOUT_MS, signal));
         return 'etcd' as const;
       });
       return [inEtcd, file].filter((one) => one !== undefined);
@@ -84,9 +86,9 @@ export function openRecordStore({
       await bestEffort('cannot remove the replacement record from the state directory', signal, () => rm(path, { force: true }));
       // Writes an empty record, because the etcd user may lack permission to delete.
       await bestEffort('cannot clear the replacement record in etcd', signal, async () => {
-        const fromEtcd = await maintenanceClient.readKey(key, withTimeout(signal));
+        const fromEtcd = await maintenanceClient.readKey(key, abortAfter(REQUEST_TIMEOUT_MS, signal));
         if (fromEtcd !== undefined && decodeReplaceRecord(fromEtcd) !== undefined)
-          await maintenanceClient.writeKey(key, '{}', withTimeout(signal));
+          await maintenanceClient.writeKey(key, '{}', abortAfter(REQUEST_TIMEOUT_MS, signal));
       });
     },
   };

@@ -6,6 +6,7 @@ import type { Config } from '../../config/types.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
 import { isErrno } from '../../store/local/errors.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { listRunningInstances } from '../instances/list.ts';
 import { VOLUME_PATH } from '../sidecar/pod.ts';
 import type { DiskUsers } from './size.ts';
@@ -33,7 +34,7 @@ export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config:
 
 /** Includes members of other clusters, which a full disk stops too. */
 async function listEtcdDirectories({ clusters }: Config): Promise<string[]> {
-  const instances = await listRunningInstances(AbortSignal.timeout(DETECTION_TIMEOUT_MS)).catch(() => []);
+  const instances = await listRunningInstances(abortAfter(DETECTION_TIMEOUT_MS)).catch(() => []);
   const running = instances.flatMap(({ effective: { readAt } }) => [readAt?.dataDir, readAt?.walDir]);
   const configured = Object.values(clusters).map(({ dataDir }) => dataDir);
   return [...running, ...configured, ...KNOWN_DATA_DIRS].filter((path) => path !== undefined);

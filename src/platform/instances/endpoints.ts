@@ -5,6 +5,7 @@
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { raceTimeout } from '../../util/timeouts.ts';
 import type { EtcdInstance } from './types.ts';
 
 const DNS_LOOKUP_TIMEOUT_MS = 2_000;
@@ -81,10 +82,7 @@ async function readNetwork(pid: string, root: string): Promise<Network> {
 async function resolveAddresses(host: string): Promise<readonly string[]> {
   if (/^\[|^[\d.]+$/.test(host)) return [host];
   if (host === 'localhost') return ['127.0.0.1', '[::1]'];
-  const { promise: timedOut, resolve } = Promise.withResolvers<undefined>();
-  const timer = setTimeout(() => resolve(undefined), DNS_LOOKUP_TIMEOUT_MS);
-  const found = await Promise.race([lookup(host, { all: true }).catch(() => undefined), timedOut]);
-  clearTimeout(timer);
+  const found = await raceTimeout(DNS_LOOKUP_TIMEOUT_MS, undefined, () => lookup(host, { all: true })).catch(() => undefined);
   return found?.map(({ address, family }) => hostOf(family === 6 ? `[${address}]` : address)) ?? [];
 }
 

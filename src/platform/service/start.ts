@@ -4,6 +4,7 @@ import { connect as connectTls } from 'node:tls';
 import { WardenError } from '../../errors.ts';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 import { type UsedSettings, valueOf } from '../settings.ts';
@@ -64,7 +65,7 @@ export async function waitUntilServing(service: EtcdService, url: string, findFa
 export function isServing(url: string, signal: AbortSignal): Promise<boolean> {
   const { host, port, secure } = parseEndpoint(url, false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  const options = { host, port, signal: AbortSignal.any([signal, AbortSignal.timeout(EXIT_POLL_MS)]) };
+  const options = { host, port, signal: abortAfter(EXIT_POLL_MS, signal) };
   const socket = secure ? connectTls({ ...options, rejectUnauthorized: false }) : connect(options, () => socket.write(GREETING));
   socket.once(secure ? 'secureConnect' : 'data', () => resolve(true));
   // A TLS alert, as for the missing client certificate, is a response too.

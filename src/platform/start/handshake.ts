@@ -7,6 +7,7 @@ import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { ALLOW_PARTIAL_CHAIN } from '../../util/net/ca-certificates.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { isSet, valueOf } from '../settings.ts';
@@ -42,7 +43,7 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   const [near, far] = duplexPair();
   const client = connect({ ...options, socket: near, rejectUnauthorized: false }).on('error', () => undefined);
   try {
-    const limited = { signal: AbortSignal.any([signal, AbortSignal.timeout(HANDSHAKE_TIMEOUT_MS)]) };
+    const limited = { signal: abortAfter(HANDSHAKE_TIMEOUT_MS, signal) };
     const both = Promise.all([once(server, 'secureConnection', limited), once(client, 'secureConnect', limited)]);
     server.emit('connection', far);
     const done = await both.catch(asError);

@@ -6,6 +6,7 @@ import { listOf, objectsOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { command } from '../../util/quote.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 
 export interface KubectlOptions {
   readonly signal: AbortSignal;
@@ -65,7 +66,7 @@ export class Kubectl {
 
   /** @throws WardenError with the last lines of its error output */
   async run(args: readonly string[], { signal, input, timeoutMs = TIMEOUT_MS }: KubectlOptions): Promise<string> {
-    const { child, failure } = this.spawn(args, AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]));
+    const { child, failure } = this.spawn(args, abortAfter(timeoutMs, signal));
     child.stdin.end(input && JSON.stringify(input));
     const [output, error] = await Promise.all([text(child.stdout).catch(() => ''), failure]);
     signal.throwIfAborted();

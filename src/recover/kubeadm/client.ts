@@ -9,6 +9,7 @@ import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { parseYaml } from '../../platform/settings.ts';
+import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 
 export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
 export const ADMIN_KUBECONFIG = `${KUBERNETES_DIRECTORY}/admin.conf`;
@@ -74,7 +75,7 @@ export async function readKubeconfig(path: string, root: string): Promise<Kubeco
 export function send(connection: Connection, { path, patch, create }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
   const { server, via, ca, cert, key } = connection;
   const name = hostOf(server);
-  const deadline = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+  const limited = abortAfter(REQUEST_TIMEOUT_MS, signal);
   const options = {
     method: (patch && 'PATCH') ?? (create && 'POST') ?? 'GET',
     headers: { accept: 'application/json, */*', 'content-type': patch ? 'application/merge-patch+json' : 'application/json' },
@@ -85,7 +86,7 @@ export function send(connection: Connection, { path, patch, create }: ApiRequest
     // The name selects among the certificates of --tls-sni-cert-key.
     servername: isIP(name) === 0 ? name : '',
     ...(via !== undefined && { checkServerIdentity: (): undefined => undefined }),
-    signal: AbortSignal.any([signal, deadline]),
+    signal: limited,
   };
   return new Promise<ApiResponse>((done, fail) => {
     const sent = request(new URL(path, via ?? server), options, (response) => {
@@ -103,7 +104,7 @@ export function send(connection: Connection, { path, patch, create }: ApiRequest
     sent.on('error', fail).end(JSON.stringify(patch ?? create));
   }).catch((error: unknown) => {
     signal.throwIfAborted();
-    const reason = deadline.aborted ? 'no response in time' : asError(error).message || String((error as NodeJS.ErrnoException).code);
+    const reason = isTimeUp(limited) ? 'no response in time' : asError(error).message || String((error as NodeJS.ErrnoException).code);
     throw new WardenError('failed', `${via ?? server}: ${reason}`, { cause: error });
   });
 }

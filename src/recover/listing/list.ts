@@ -8,6 +8,7 @@ import { fetchCpuShare, fetchNeighbors, fetchWorkload, type WorkloadReference } 
 import { NODE } from '../../restore/plan/statefulset/jobs.ts';
 import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';
 import { findWardenContainer, flagValuesOf } from '../../restore/plan/statefulset/warden-container.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { UnfitImage, waitUntilRunning, withinQuota } from '../statefulset/helper-pod.ts';
 import { requirePermissions } from '../statefulset/permissions.ts';
 import { LIFETIME_MS, type ListingParts, listingPodOf, storeFlagsOf } from './pod.ts';
@@ -51,7 +52,7 @@ export async function listInPod(request: ListRequest, { signal, progress }: Pick
     return await runList(kubectl, name, flagsOf(request, warden), signal);
   } finally {
     const removal = ['delete', 'pod', name, '--ignore-not-found', '--wait=false'];
-    const failure = await kubectl.run(removal, { signal: AbortSignal.timeout(CLEAN_UP_TIMEOUT_MS) }).catch(asError);
+    const failure = await kubectl.run(removal, { signal: abortAfter(CLEAN_UP_TIMEOUT_MS) }).catch(asError);
     if (failure instanceof Error) request.warn(`${failure.message}; run \`${kubectl.line(...removal)}\``);
   }
 }
@@ -96,7 +97,7 @@ async function startPod(
 
 async function runList(kubectl: Kubectl, pod: string, flags: readonly string[], signal: AbortSignal): Promise<Listing> {
   const argv = ['exec', pod, '-c', 'etcd-warden', '--', NODE, 'bin/etcd-warden', 'list', '--quiet', ...flags];
-  const { child, failure, errorOutput } = kubectl.spawn(argv, AbortSignal.any([signal, AbortSignal.timeout(LIFETIME_MS)]));
+  const { child, failure, errorOutput } = kubectl.spawn(argv, abortAfter(LIFETIME_MS, signal));
   child.stdin.end();
   const [stdout, stderr, error] = await Promise.all([text(child.stdout).catch(() => ''), errorOutput, failure]);
   signal.throwIfAborted();

@@ -10,6 +10,7 @@ import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { fetchCpuShare } from '../../platform/statefulset/workload.ts';
 import { etcdAccessOf, NODE } from '../../restore/plan/statefulset/jobs.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { version } from '../../version.ts';
 import { Refusal } from '../decide/refusal.ts';
 import { assumedOwnerOf, HELPER_LABEL, type HelperImage, type HelperInput, type Placement, runsAsImageUser } from './helper-manifest.ts';
@@ -211,7 +212,7 @@ export class Helpers {
   }
 
   #exec(pod: string, argv: readonly string[], signal: AbortSignal, timeoutMs: number): ReturnType<Kubectl['spawn']> {
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+    const limited = abortAfter(timeoutMs, signal);
     return this.#kubectl.spawn(['exec', pod, '-i', '-c', 'etcd-warden', '--', ...argv], limited);
   }
 

@@ -9,6 +9,7 @@ import { fetchNeighbors, fetchWorkload } from '../../platform/statefulset/worklo
 import type { PodMember, WardenContainer } from '../../restore/plan/statefulset/types.ts';
 import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
 import { command } from '../../util/quote.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { lostOf } from '../decide/pods/declarations.ts';
 import type { SetCommand, SetShape } from '../decide/pods/types.ts';
 import { findGitOps, type FoundGitOps } from './gitops.ts';
@@ -76,7 +77,7 @@ export async function withSession<T>(request: SessionRequest, context: Context, 
   } finally {
     ended.abort();
     for (const cleanUp of cleanUps) {
-      const failure = await cleanUp(AbortSignal.timeout(CLEAN_UP_TIMEOUT_MS)).catch(asError);
+      const failure = await cleanUp(abortAfter(CLEAN_UP_TIMEOUT_MS)).catch(asError);
       if (failure instanceof Error) request.warn(`the next run cleans up after this one: ${failure.message}`);
     }
   }

@@ -15,7 +15,7 @@ import type { Acceptance } from '../../format/types.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData } from '../loss/acceptance.ts';
 import { withStores } from '../../store/stores.ts';
-import { withTimeout } from '../../util/timeouts.ts';
+import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { detectNewHistory, type NewHistory } from '../../backup/take/running-cluster.ts';
 import { probeGeneration } from '../../changes/own-generation.ts';
 
@@ -102,7 +102,7 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
   const shouldProbe = hasNamedEndpoints || areBackupsAccepted(catalog);
   if (settings === undefined || !shouldProbe) return { kind: 'unknown' };
   const access = accessOf(settings);
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+  const signal = abortAfter(PROBE_TIMEOUT_MS, context.signal);
   const now = context.now();
   try {
     const probed = await probeCluster(access, { signal, logger: context.logger });

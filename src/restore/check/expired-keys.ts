@@ -8,6 +8,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { ObservedMember } from './probe.ts';
 
 const EXPIRATION_CHECK_TIMEOUT_MS = 15_000;
@@ -29,7 +30,7 @@ export async function readExpirations(
   signal: AbortSignal,
 ): Promise<Expirations | undefined> {
   const restored = BigInt(revision);
-  const deadline = AbortSignal.any([signal, AbortSignal.timeout(EXPIRATION_CHECK_TIMEOUT_MS)]);
+  const deadline = abortAfter(EXPIRATION_CHECK_TIMEOUT_MS, signal);
   const range = new LiveRange(access);
   try {
     const keys = await readDeletedKeys(restored + 1n, status, access, deadline);

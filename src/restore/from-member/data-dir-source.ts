@@ -12,6 +12,7 @@ import { historyBroken } from '../../mvcc/errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
 import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import type { SnapshotSummary } from '../build/snapshot-summary.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
@@ -302,5 +303,5 @@ function missingLogError({ path, database, warnings }: DataDirectory): WardenErr
 
 export function findUser({ path, walDir }: DataDirOptions, signal: AbortSignal): Promise<UsingProcess | undefined> {
   const paths = [path, ...(walDir === undefined ? [] : [walDir])];
-  return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
+  return identifyProcessUsing(paths, abortAfter(IN_USE_TIMEOUT_MS, signal));
 }

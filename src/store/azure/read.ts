@@ -5,10 +5,11 @@
 import { finished } from 'node:stream/promises';
 import type { BlobDownloadResponseParsed, ContainerClient } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
+import { timeoutError } from '../../util/timeouts.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
 import { release } from '../release-buffer.ts';
 import type { CallOptions, Range } from '../types.ts';
-import { CallFault, timeoutError, truncatedResponseError } from '../calls.ts';
+import { CallFault, truncatedResponseError } from '../calls.ts';
 import type { Container } from './container.ts';
 
 const CHUNK_BYTES = 4 << 20;

@@ -1,7 +1,8 @@
 /** Calls a bucket through the AWS SDK. */
 import type { $Command, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-s3';
 import type { S3StoreConfig } from '../../config/types.ts';
-import { createCalls, withDeadline, type Calls, type CallSettings, type Target } from '../calls.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
+import { createCalls, type Calls, type CallSettings, type Target } from '../calls.ts';
 import type { Diagnosis } from '../faults.ts';
 import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
@@ -49,7 +50,7 @@ export function createS3Calls(config: S3StoreConfig, clients: Clients, target: T
   async function refineDiagnosis(diagnosis: Diagnosis, { bodyless, signal }: S3Settings): Promise<Diagnosis> {
     if (bodyless !== true || (diagnosis.status !== 400 && diagnosis.status !== 403) || diagnosis.fault === 'clock') return diagnosis;
     try {
-      await withDeadline(signal, config.requestTimeoutMs, (inner) => send(explain, inner));
+      await raceTimeout(config.requestTimeoutMs, signal, (inner) => send(explain, inner));
       return diagnosis;
     } catch (error) {
       signal.throwIfAborted();

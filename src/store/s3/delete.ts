@@ -3,6 +3,7 @@
  * (aws-sdk-js-v3#6819). So this uses DeleteObject.
  */
 import { DeleteObjectCommand } from '@aws-sdk/client-s3';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { CallOptions, DeleteResult } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
@@ -42,7 +43,7 @@ export async function deleteObject(bucket: Bucket, locks: Locks, key: string, op
 
 /** Cleans up after a failure. Errors are ignored, because the original error is more important. */
 export async function deleteQuietly(bucket: Bucket, key: string): Promise<void> {
-  await remove(bucket, key, AbortSignal.timeout(bucket.tuning.cleanupTimeoutMs)).catch(() => {});
+  await remove(bucket, key, abortAfter(bucket.tuning.cleanupTimeoutMs)).catch(() => {});
 }
 
 async function remove(bucket: Bucket, key: string, signal: AbortSignal): Promise<void> {

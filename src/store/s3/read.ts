@@ -2,10 +2,11 @@
 import type { Readable } from 'node:stream';
 import { GetObjectCommand, type GetObjectCommandOutput } from '@aws-sdk/client-s3';
 import { asError, WardenError } from '../../errors.ts';
+import { timeoutError } from '../../util/timeouts.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
 import type { CallOptions, Range } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { CallFault, timeoutError, truncatedResponseError } from '../calls.ts';
+import { CallFault, truncatedResponseError } from '../calls.ts';
 import { diagnose } from './faults.ts';
 import { gather, type Gathered } from './gather.ts';
 

@@ -1,6 +1,7 @@
 /** Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them. */
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { parseKey } from '../../format/object-keys.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { SweepOptions, SweepReport } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
@@ -11,7 +12,7 @@ import { CallFault } from '../calls.ts';
  * @param except the ID of an upload that continues
  */
 export async function abandonUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
-  const signal = AbortSignal.timeout(bucket.tuning.cleanupTimeoutMs);
+  const signal = abortAfter(bucket.tuning.cleanupTimeoutMs);
   try {
     const { Key } = bucket.object(key);
     for (const upload of await listUploads(bucket, Key, signal))

@@ -1,4 +1,5 @@
 import { WardenError, usageError } from '../../../errors.ts';
+import { abortAfter } from '../../../util/timeouts.ts';
 import { defineCommand } from '../../command.ts';
 
 const TIMEOUT_MS = 5000;
@@ -13,13 +14,11 @@ export const definition = defineCommand({
     const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(listen) ?? [];
     const address = host === '' || host === '0.0.0.0' ? '127.0.0.1' : host === '[::]' ? '[::1]' : host;
     const url = `http://${address}:${port}/healthz`;
-    const status = await fetchStatus(url, AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)])).catch(
-      async (cause: unknown) => {
-        context.signal.throwIfAborted();
-        const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);
-        throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint, cause });
-      },
-    );
+    const status = await fetchStatus(url, abortAfter(TIMEOUT_MS, context.signal)).catch(async (cause: unknown) => {
+      context.signal.throwIfAborted();
+      const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);
+      throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint, cause });
+    });
     const ok = status === 200;
     return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
   },

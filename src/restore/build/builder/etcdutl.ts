@@ -8,6 +8,7 @@ import { openBolt } from '../../../boltdb/bolt.ts';
 import { asError, WardenError } from '../../../errors.ts';
 import { readHead } from '../../../mvcc/head.ts';
 import { removeTree } from '../../../store/local/directories.ts';
+import { abortAfter, isTimeUp } from '../../../util/timeouts.ts';
 import { measureDatabase } from '../database/measure.ts';
 import { withRepairs } from '../database/verified.ts';
 import type { Staging } from '../directory/staging.ts';
@@ -79,12 +80,12 @@ function argumentsFor(cluster: NewCluster, name: string, plain: string, outputDi
 
 async function runTool(path: string, args: readonly string[], bytes: number, signal: AbortSignal): Promise<void> {
   const timeoutMs = BASE_TIMEOUT_MS + Math.ceil((bytes / MIN_BYTES_PER_SECOND) * 1000);
-  const timeout = AbortSignal.timeout(timeoutMs);
+  const limited = abortAfter(timeoutMs, signal);
   const child = spawn(path, args, {
     env: minimalEnvironment(),
     stdio: ['ignore', 'pipe', 'pipe'],
     killSignal: 'SIGKILL',
-    signal: AbortSignal.any([signal, timeout]),
+    signal: limited,
   });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
@@ -101,7 +102,7 @@ async function runTool(path: string, args: readonly string[], bytes: number, sig
   });
   if (signal.aborted) throw asError(signal.reason);
   const hint = 'use --builder native';
-  if (timeout.aborted) throw new WardenError('timeout', `${path} did not finish within ${timeoutMs} ms and was killed`, { hint });
+  if (isTimeUp(limited)) throw new WardenError('timeout', `${path} did not finish within ${timeoutMs} ms and was killed`, { hint });
   if (code === 0 && failure === undefined) return;
   throw new WardenError('failed', `${path} failed: ${failure?.message ?? lastLine(output)} (${code})`, { hint, cause: failure });
 }

@@ -12,6 +12,7 @@ import type { Owner } from '../../../data-dir/owner.ts';
 import { concurrentChangeError } from '../../../data-dir/renames.ts';
 import { readFreeBytes } from '../../../store/local/free-space.ts';
 import { command } from '../../../util/quote.ts';
+import { abortAfter } from '../../../util/timeouts.ts';
 import type { BuildTarget } from '../types.ts';
 import { findLeftovers } from './leftovers.ts';
 import { checkOwner, resolveOwner } from './owner.ts';
@@ -76,8 +77,8 @@ async function refuseInUse({ target }: TargetLocation, directories: readonly Dir
   if (directories.length === 0) return;
   // The daemon may have files open in a store that stays.
   const paths = directories.map(({ path, staying }) => (staying.length > 0 ? join(path, 'member') : path));
-  const timeout = AbortSignal.timeout(IN_USE_TIMEOUT_MS);
-  const found = await findProcessUsing(paths, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
+  const limited = abortAfter(IN_USE_TIMEOUT_MS, signal);
+  const found = await findProcessUsing(paths, limited);
   if (found !== undefined) throw refused(`${paths.join(' or ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
 }
 

@@ -5,8 +5,8 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, setPriority } from 'node:os';
-import { setTimeout as delay } from 'node:timers/promises';
 import { WardenError } from '../../../errors.ts';
+import { raceTimeout } from '../../../util/timeouts.ts';
 import { minimalEnvironment } from '../etcd-binaries.ts';
 
 /**
@@ -85,9 +85,7 @@ export async function startGuarded(
 async function stop(child: ChildProcess, exited: Promise<number>, code: () => number | undefined): Promise<void> {
   child.stdin?.destroy();
   if (code() !== undefined) return;
-  const stopWaiting = new AbortController();
-  await Promise.race([exited, delay(KILL_TIMEOUT_MS, undefined, { signal: stopWaiting.signal }).catch(() => undefined)]);
-  stopWaiting.abort();
+  await raceTimeout(KILL_TIMEOUT_MS, undefined, () => exited).catch(() => undefined);
   if (code() !== undefined || child.pid === undefined) return;
   try {
     process.kill(-child.pid, 'SIGKILL');
