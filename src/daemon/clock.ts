@@ -1,5 +1,6 @@
 /** An injectable clock, which tests replace. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { backoffMs } from '../util/backoff.ts';
 
 export interface Clock {
   /** Returns the wall clock in Unix milliseconds. It can jump. */
@@ -26,6 +27,6 @@ const MAX_RETRY_DELAY_MS = 30 * 60_000;
 
 /** Exponential backoff. The jitter spreads out clusters that failed together. */
 export function retryDelayMs(firstMs: number, attempt: number, random: () => number): number {
-  const fullMs = Math.min(MAX_RETRY_DELAY_MS, firstMs * 2 ** Math.min(attempt - 1, 20));
+  const fullMs = backoffMs(attempt, { firstMs, maxMs: MAX_RETRY_DELAY_MS });
   return Math.floor(fullMs * (0.9 + 0.2 * random()));
 }

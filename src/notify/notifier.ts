@@ -7,6 +7,7 @@ import type { Config, Receiver, Secret } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
+import { backoffMs } from '../util/backoff.ts';
 import { ALERT_TTL_MS } from './payloads.ts';
 import type { send } from './send.ts';
 import type { Condition, Notice } from './types.ts';
@@ -141,7 +142,7 @@ export class Notifier {
       metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'ok' });
     } catch (error) {
       if (signal.aborted) return;
-      const inMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** state.failures);
+      const inMs = backoffMs(state.failures + 1, { firstMs: FIRST_RETRY_MS, maxMs: MAX_RETRY_MS });
       state.failures += 1;
       state.notBeforeMs = clock.monotonicMs() + inMs;
       metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'failed' });

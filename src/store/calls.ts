@@ -1,6 +1,7 @@
 /** Calls an object store with a deadline for each attempt, and retries after transient failures. */
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { backoffMs } from '../util/backoff.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
@@ -110,9 +111,9 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   }
 
   async function pause(failures: number, { retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
-    const backoffMs = Math.min(tuning.initialBackoffMs * 2 ** (failures - 1), tuning.maxBackoffMs);
+    const fullMs = backoffMs(failures, { firstMs: tuning.initialBackoffMs, maxMs: tuning.maxBackoffMs });
     // Add jitter, so that many daemons do not retry at the same time after an outage.
-    await wait(retryAfterMs + backoffMs * (0.5 + Math.random() / 2), signal);
+    await wait(retryAfterMs + fullMs * (0.5 + Math.random() / 2), signal);
   }
 
   function errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError {

@@ -49,6 +49,7 @@ const PLAIN_FILES = new Set([
   'util/ssh-fields.ts',
   'config/types.ts',
   'util/plural.ts',
+  'util/backoff.ts',
   'util/units.ts',
   'util/values.ts',
   'etcd/cluster/voters.ts',

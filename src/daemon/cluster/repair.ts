@@ -4,6 +4,7 @@
  */
 import type { BackupInventory, InventoryBackup } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
+import { backoffMs } from '../../util/backoff.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
@@ -78,7 +79,7 @@ export class Repair {
   readonly #context: RepairContext;
   #config: ClusterConfig;
   /** `atMs` is on the monotonic clock. */
-  #last: { readonly atMs: number; readonly pauseMs: number } | undefined;
+  #last: { readonly atMs: number; readonly attempt: number } | undefined;
 
   constructor(config: ClusterConfig, context: RepairContext) {
     this.#config = config;
@@ -114,7 +115,8 @@ export class Repair {
 
   #waitAfterRepairMs(): number {
     if (this.#last === undefined) return 0;
-    return this.#last.atMs + this.#last.pauseMs - this.#context.clock.monotonicMs();
+    const pauseMs = backoffMs(this.#last.attempt, { firstMs: FIRST_PAUSE_MS, maxMs: MAX_PAUSE_MS });
+    return this.#last.atMs + pauseMs - this.#context.clock.monotonicMs();
   }
 
   #waitAfterFailureMs(nowMs: number): number {
@@ -128,7 +130,7 @@ export class Repair {
     const atMs = clock.monotonicMs();
     const last = this.#last;
     const isRepeated = last !== undefined && atMs - last.atMs < QUIET_MS;
-    this.#last = { atMs, pauseMs: isRepeated ? Math.min(2 * last.pauseMs, MAX_PAUSE_MS) : FIRST_PAUSE_MS };
+    this.#last = { atMs, attempt: isRepeated ? last.attempt + 1 : 1 };
     logger.warn({ reason }, 'taking a backup now, because the stored ones no longer protect the cluster');
     metrics.add('etcd_warden_backup_repairs_total', { cluster: this.#config.name, reason });
     schedule.backupNow();

@@ -2,6 +2,7 @@
  * Rules for the cluster as a whole. One refusal stops the step, but every rule is evaluated, so that --dry-run can show
  * all of them. The most important rules come first.
  */
+import { backoffMs } from '../../util/backoff.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
@@ -70,8 +71,7 @@ function lockElsewhere({ state: { lock } }: View): Check {
 function backingOff({ state, request, noSpace }: View): Check {
   const { failure } = state.past;
   if (request.kind !== 'routine' || failure === undefined) return passed('backing-off', 'no backoff from a failed round applies');
-  const { firstMs, maxMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
-  const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), maxMs);
+  const waitMs = backoffMs(failure.count, noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF);
   if (!isWithin(failure.atMs, waitMs, state.nowMs))
     return passed('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
   const rounds = plural(failure.count, 'the last round', `the last ${failure.count} rounds`);

@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
+import { backoffMs } from '../../util/backoff.ts';
 import { exists } from '../object-errors.ts';
 import type { CallOptions, ObjectInfo, StoredObject } from '../types.ts';
 import { wait } from '../../util/waiting.ts';
@@ -77,7 +78,7 @@ const MAX_VISIBILITY_RETRIES = 6;
 export async function confirmObject(bucket: Bucket, sent: SentObject, options: CallOptions): Promise<StoredObject> {
   let head = await headObject(bucket, sent.key, options);
   for (let polls = 0; head === undefined && polls < Math.min(bucket.retries, MAX_VISIBILITY_RETRIES); polls++) {
-    await wait(bucket.tuning.initialBackoffMs * 2 ** polls, options.signal);
+    await wait(backoffMs(polls + 1, { firstMs: bucket.tuning.initialBackoffMs }), options.signal);
     head = await headObject(bucket, sent.key, options);
   }
   const stored = storedAs(sent, head);
