@@ -2,11 +2,11 @@
 import { writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { WardenError } from '../errors.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import type { ClusterAccess, NewMember } from '../etcd/types.ts';
 import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
+import { wait } from '../util/waiting.ts';
 import { createDrillCertificate } from './certificate.ts';
 import { PID_FILE } from '../data-dir/drill-directory.ts';
 import { etcdExitError } from '../restore/build/scratch/exit-error.ts';
@@ -130,7 +130,7 @@ async function waitUntilReady(etcd: GuardedProcess, access: ClusterAccess, { sig
         signal.throwIfAborted();
         if (error instanceof WardenError && portTaken(etcd)) throw error;
       }
-      await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      await wait(POLL_INTERVAL_MS, signal);
     }
   } finally {
     client.close();

@@ -5,6 +5,7 @@
  */
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
+import { wait } from '../util/waiting.ts';
 import { plan } from './planner/plan.ts';
 import type { Action, ClusterState, Plan, Policy, RoundRequest, Rule } from './planner/types.ts';
 import type { MaintenanceRecordStore } from './record/maintenance-record.ts';
@@ -13,7 +14,7 @@ import { awaitCompaction, awaitSnapshot, compact } from './steps/compact.ts';
 import { defragment } from './steps/defrag.ts';
 import { disarm } from './steps/disarm.ts';
 import { moveLeader } from './steps/move-leader.ts';
-import { nameOf, pause, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/step-context.ts';
+import { nameOf, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/step-context.ts';
 import type { ActionResult, RoundResult, Observation } from './types.ts';
 
 export interface RoundOptions {
@@ -159,7 +160,7 @@ class Round {
   async #waitForObstacle({ refusals }: Plan): Promise<void> {
     const { events, timings, signal } = this.#options.context;
     events.progress({ step: 'look', message: refusals[0]?.message ?? 'waiting' });
-    await pause(timings.pollMs, signal);
+    await wait(timings.pollMs, signal);
   }
 
   async #finish(last: Plan): Promise<RoundResult> {

@@ -1,5 +1,4 @@
 /** Builds the settings for a new member, and waits until it has caught up. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/client/call-errors.ts';
 import { hex } from '../etcd/ids.ts';
@@ -7,6 +6,7 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/cluster/cluster-view.ts';
 import { writtenSettings } from '../platform/settings.ts';
+import { poll, AGAIN } from '../util/polling.ts';
 import { assignment, quote } from '../util/quote.ts';
 import type { ChangeOptions } from './requests.ts';
 import { MAX_LAG } from '../etcd/cluster/voters.ts';
@@ -68,11 +68,11 @@ export async function waitUntilCaughtUp(
   timeoutMs: number | undefined,
   { access, context: { signal, progress } }: ChangeOptions,
 ): Promise<ClusterView> {
-  const deadlineMs = performance.now() + (timeoutMs ?? Infinity);
   let last = '';
   let missing = 0;
-  for (;;) {
-    if (signal.aborted) throw interruptedError(signal, name);
+  const abortError = (): Error => interruptedError(signal, name);
+  return poll({ timeoutMs: timeoutMs ?? Infinity, intervalMs: POLL_MS, signal, abortError }, async ({ isOverdue }) => {
+    if (signal.aborted) throw abortError();
     const view = await probeCluster(access, { signal, reads: true }).catch(asError);
     let state: JoinProgress;
     if (view instanceof Error) state = { done: false, message: `the members do not respond: ${view.message}` };
@@ -89,12 +89,12 @@ export async function waitUntilCaughtUp(
     }
     if (state.message !== last) progress({ step: 'join', subject: name, message: state.message });
     last = state.message;
-    if (performance.now() >= deadlineMs)
+    if (isOverdue())
       throw new WardenError('timeout', `${last} after ${Math.round((timeoutMs ?? 0) / 1000)} s`, {
         hint: 'start the member with the settings shown, or check its log; then run the same command again to continue',
       });
-    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
-  }
+    return AGAIN;
+  });
 }
 
 interface JoinProgress {

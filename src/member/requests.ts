@@ -2,7 +2,6 @@
  * Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
  * response it is never retried: the member list shows whether it was applied.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/client/call-errors.ts';
@@ -11,6 +10,7 @@ import { MemberClient } from '../etcd/client/member-client.ts';
 import { changedNothing } from '../etcd/client/membership-errors.ts';
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
 import { healthyOf } from '../etcd/cluster/voters.ts';
+import { poll, AGAIN } from '../util/polling.ts';
 
 export interface ChangeOptions {
   readonly access: ClusterAccess;
@@ -79,21 +79,22 @@ interface Request<Result> {
 async function sendChange<Result>(view: ClusterView, what: string, options: ChangeOptions, request: Request<Result>): Promise<Result> {
   const { access, context, timeoutMs = RETRY_TIMEOUT_MS } = options;
   const clients = clientsFor(view, access, request.avoid);
-  const deadlineMs = performance.now() + timeoutMs;
+  const abortError = (): Error => interruption(context.signal, what);
+  let turn = 0;
   try {
-    for (let turn = 0; ;) {
-      if (context.signal.aborted) throw interruption(context.signal, what);
+    return await poll({ timeoutMs, intervalMs: POLL_MS, signal: context.signal, abortError }, async ({ isOverdue }) => {
+      if (context.signal.aborted) throw abortError();
       try {
         return await request.call(clients[turn % clients.length]!, context.signal);
       } catch (error) {
         const failure = asError(error);
         if (!changedNothing(failure)) return await pollForOutcome(failure, what, clients, options, request);
-        if (!(failure instanceof WardenError && TRANSIENT_CODES.has(failure.code)) || performance.now() >= deadlineMs) throw failure;
+        if (!(failure instanceof WardenError && TRANSIENT_CODES.has(failure.code)) || isOverdue()) throw failure;
         context.progress({ step: 'wait', message: `etcd temporarily rejects ${what}: ${failure.message}` });
         if (failure.code === 'peers-not-connected') turn++;
       }
-      await sleep(POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
-    }
+      return AGAIN;
+    });
   } finally {
     for (const client of clients) client.close();
   }
@@ -121,28 +122,28 @@ async function pollForOutcome<Result>(
   { found }: Request<Result>,
 ): Promise<Result> {
   progress({ step: 'wait', message: `the response to ${what} was lost (${lost.message}); checking the member list` });
-  const deadlineMs = performance.now() + settleMs;
-  while (!signal.aborted) {
+  const abortError = (): Error =>
+    new WardenError('interrupted', `interrupted during ${what}, which may have been applied`, {
+      hint: 'run the same command again to continue',
+      cause: signal.reason,
+    });
+  if (signal.aborted) throw abortError();
+  return poll({ timeoutMs: settleMs, intervalMs: POLL_MS, signal, abortError }, async ({ isOverdue }) => {
     for (const client of clients) {
       // etcd 3.4 responds from memory, which contains only applied changes. A member that does not respond is queried again.
       const list = await client.memberList({ linearizable: true, signal }).catch(() => undefined);
       const result = list && found(list.members);
       if (result !== undefined) return result;
     }
-    if (performance.now() >= deadlineMs) break;
-    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
-  }
-  if (signal.aborted)
-    throw new WardenError('interrupted', `interrupted during ${what}, which may have been applied`, {
-      hint: 'run the same command again to continue',
-      cause: signal.reason,
-    });
-  throw new WardenError(
-    'outcome-unknown',
-    `the response to ${what} was lost (${lost.message}), and the member list does not show the change`,
-    {
-      hint: 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue',
-      cause: lost,
-    },
-  );
+    if (signal.aborted) throw abortError();
+    if (!isOverdue()) return AGAIN;
+    throw new WardenError(
+      'outcome-unknown',
+      `the response to ${what} was lost (${lost.message}), and the member list does not show the change`,
+      {
+        hint: 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue',
+        cause: lost,
+      },
+    );
+  });
 }

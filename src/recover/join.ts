@@ -20,10 +20,10 @@ import type { DataCopy } from '../restore/loss/types.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { findJoinRefusal } from '../backup/succession/contest.ts';
 import { readSuccession } from '../backup/succession/in-etcd.ts';
+import { poll, AGAIN } from '../util/polling.ts';
 import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
-import { wait } from '../util/waiting.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
@@ -178,24 +178,23 @@ async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): 
   const known = [...journal.earlier, ...storedSuccessions(context)];
   const disk = await inspectDisk(member, signal);
   if (disk !== undefined && disk.unfit !== true) journal.survivor = formatSurvivorArg(disk, member.dataDir);
-  const deadlineMs = performance.now() + waitMs;
-  for (let isFirst = true; ; isFirst = false) {
+  return poll({ timeoutMs: waitMs, intervalMs: POLL_MS, signal }, async ({ attempt, isOverdue }) => {
     const target = await readTarget(endpoint, member, known, context);
     if (target.kind === 'barred') throw target.refusal;
     if (target.kind === 'successor') return [`${target.succession.host} has recovered the cluster`];
-    if (isFirst && journal.survivor !== undefined)
+    if (attempt === 1 && journal.survivor !== undefined)
       context.print(
         `\n${member.name} is stopped. If \`recover\` has not started yet, add this to it, so that it compares the data:\n\n    --survivor ${journal.survivor}\n`,
       );
-    if (performance.now() > deadlineMs) {
+    if (isOverdue()) {
       const found = target.kind === 'unreachable' ? target.reason : `cluster ${target.clusterId} responds there`;
       throw new WardenError('timeout', `no recovered cluster appeared at ${endpoint} within ${formatDurationShort(waitMs)}: ${found}`, {
         hint: waitedInVainHint(endpoint),
       });
     }
     context.progress({ step: 'wait', message: `waiting for the recovered cluster at ${endpoint}` });
-    await wait(POLL_MS, signal);
-  }
+    return AGAIN;
+  });
 }
 
 /** etcd takes one learner at a time, so hosts that join together wait for each other. */
@@ -209,13 +208,12 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
   if (target.kind !== 'successor')
     throw unrelatedRefusal(endpoint, { ...target, kind: 'unrelated', predecessor: member.identity?.clusterId }, member);
   await renewAccount(journal, target.succession, context);
-  const deadlineMs = performance.now() + context.waitMs;
   let failures = 0;
-  for (;;) {
+  return poll({ timeoutMs: context.waitMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
     try {
       const name = await findOtherJoiner(journal, context);
       if (name === undefined) return await addAndPromote(journal, context);
-      if (performance.now() > deadlineMs)
+      if (isOverdue())
         throw new WardenError('timeout', `${name} did not finish joining`, {
           hint: `finish its \`recover --join\`, or remove it with \`${command('etcd-warden', 'member', 'list')}\` and \`member remove\``,
         });
@@ -226,8 +224,8 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
       const isTransient = error instanceof WardenError && TRANSIENT_CODES.has(error.code);
       if (!isTransient || failures > MAX_FAILURES) throw error;
     }
-    await wait(POLL_MS, signal);
-  }
+    return AGAIN;
+  });
 }
 
 /** Returns the name of a member that has to finish joining before this host can be added. */

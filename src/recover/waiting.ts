@@ -8,6 +8,7 @@ import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
 import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
 import { plural } from '../util/plural.ts';
+import { poll, AGAIN } from '../util/polling.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
@@ -58,8 +59,7 @@ export async function waitForOthers(
   let awaited = running.filter((name) => !lost.includes(name));
   const all = new Set(awaited);
   const printed = new Set<string>();
-  const deadlineMs = performance.now() + context.waitMs;
-  for (;;) {
+  return poll({ timeoutMs: context.waitMs, intervalMs: POLL_MS, signal: context.signal }, async ({ isOverdue }) => {
     const { gate, probe } = await probeOthers(journal, { awaited }, context);
     if (gate.action === 'go') return [...all];
     if (gate.action !== 'wait') {
@@ -80,13 +80,13 @@ export async function waitForOthers(
       printed.add(name);
     }
     const names = awaited.join(', ');
-    if (performance.now() > deadlineMs)
+    if (isOverdue())
       throw new WardenError('timeout', `${names} did not stop within ${formatDurationShort(context.waitMs)}`, {
         hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
     context.progress({ step: 'stop-others', message: `waiting until ${names} ${plural(awaited.length, 'has', 'have')} stopped` });
-    await wait(POLL_MS, context.signal);
-  }
+    return AGAIN;
+  });
 }
 
 /** @throws WardenError `refused` if another host recovers the cluster, or the old cluster has regained its quorum */

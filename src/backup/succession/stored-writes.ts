@@ -2,7 +2,6 @@
  * Finds out from the stores whether a cluster that this host cannot reach still writes. Only growth that is observed
  * counts: a recent backup may be the last one of a dead cluster, and clocks can be wrong.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import { isImported } from '../../catalog/types.ts';
@@ -10,6 +9,7 @@ import { withChangesStores } from '../../changes/cluster-changes.ts';
 import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { type StoresContext, askStore } from './in-stores.ts';
 
 export interface StoredWrite {
@@ -54,14 +54,14 @@ export function watchStoredWrites(stores: readonly Store[], question: WritesQues
     const watchMs = watchTimeOf(first.writes, newer !== undefined, question.cluster, context);
     if (watchMs > 0)
       context.progress({ step: 'watch', message: `checking for ${Math.ceil(watchMs / 1000)} s whether the old cluster still writes` });
-    for (const endMs = performance.now() + watchMs; performance.now() < endMs;) {
-      await sleep(POLL_MS, undefined, { signal: context.signal });
+    return poll<StoredWrites>({ timeoutMs: watchMs, intervalMs: POLL_MS, signal: context.signal }, async ({ attempt, isOverdue }) => {
       // A store that responds only now may hold newer data from before the outage.
-      const [latest] = (await readWrites(first.responding, question, context)).writes;
+      const [latest] = attempt === 1 ? [] : (await readWrites(first.responding, question, context)).writes;
       if (latest !== undefined && latest.revision > (newer ?? question).revision) return { state: 'writing', newest: latest };
-    }
-    if (newer !== undefined) return { state: 'newer', newest: newer };
-    return { state: all.length > 0 && first.responding.length === all.length ? 'quiet' : 'unknown' };
+      if (!isOverdue()) return AGAIN;
+      if (newer !== undefined) return { state: 'newer', newest: newer };
+      return { state: all.length > 0 && first.responding.length === all.length ? 'quiet' : 'unknown' };
+    });
   });
 }
 

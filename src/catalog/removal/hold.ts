@@ -6,13 +6,14 @@ import { encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import { packManifest } from '../../format/packed-manifest.ts';
 import { queryStores } from '../../store/grace-period.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
+import { backoffMs } from '../../util/backoff.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { dateAfterStoredChecks, type FactContext, type FactOutcome, writeCheck } from '../facts.ts';
 import type { Backup } from '../types.ts';
 
 /** How long a removal may take to put the manifest back, or to delete the data. A slow store needs several seconds. */
 const REMOVAL_WAIT_MS = 15_000;
-const INITIAL_POLL_INTERVAL_MS = 10;
-const MAX_POLL_INTERVAL_MS = 500;
+const POLL_BACKOFF = { firstMs: 10, maxMs: 500 };
 
 type Subject = Pick<Backup, 'cluster' | 'id'> & Partial<Pick<Backup, 'copies' | 'manifest'>>;
 type WaitOptions = Pick<FactContext, 'signal' | 'timeoutMs'>;
@@ -101,19 +102,16 @@ async function confirmCopy(store: Store, subject: Subject, seen: ManifestTimes, 
 
 /** Waits for a removal to put the manifest back, as long as the data still exists. */
 async function waitForManifest(store: Store, subject: Subject, { signal, timeoutMs = REMOVAL_WAIT_MS }: WaitOptions): Promise<ObjectInfo> {
-  const deadlineMs = performance.now() + timeoutMs;
-  let pauseMs = INITIAL_POLL_INTERVAL_MS;
-  for (;;) {
+  return poll({ timeoutMs, intervalMs: ({ attempt }) => backoffMs(attempt, POLL_BACKOFF), signal }, async ({ isOverdue }) => {
     const { manifest, hasData } = await listCopy(store, subject, signal);
     if (manifest !== undefined) return manifest;
     if (!hasData) throw removedError(store, subject);
-    if (performance.now() >= deadlineMs)
+    if (isOverdue())
       throw new WardenError('nothing-found', `the removal of ${subject.id} from ${store.name} was interrupted`, {
         hint: 'the data is kept, because the hold was written. The next sweep by the daemon, or the next `etcd-warden backup`, makes the backup visible again',
       });
-    await setTimeout(pauseMs, undefined, { signal });
-    pauseMs = Math.min(2 * pauseMs, MAX_POLL_INTERVAL_MS);
-  }
+    return AGAIN;
+  });
 }
 
 async function listCopy(

@@ -1,6 +1,6 @@
 /** Transfers leadership and waits until the members agree on the new leader. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { interruption } from './call-errors.ts';
 
 export interface LeadershipTransfer<View> {
@@ -26,15 +26,14 @@ export async function transferLeadership<View>(
 ): Promise<{ readonly view: View } | { readonly reason: string }> {
   const { signal, timeoutMs, pollMs } = task;
   const failure = await task.request().then(() => undefined, asError);
-  const deadlineMs = performance.now() + timeoutMs;
-  for (;;) {
+  const abortError = (): Error => interruption(signal, 'the leadership transfer');
+  return poll({ timeoutMs, intervalMs: pollMs, signal, abortError }, async ({ isOverdue }) => {
     // A probe can fail during an election.
     const view = await task.probe().catch(() => undefined);
-    if (signal.aborted) throw interruption(signal, 'the leadership transfer');
+    if (signal.aborted) throw abortError();
     const reason = view === undefined ? 'the members do not respond' : task.pendingReason(view);
     if (view !== undefined && reason === undefined) return { view };
-    if (performance.now() >= deadlineMs)
-      return { reason: `after ${timeoutMs / 1000} s ${reason}${failure === undefined ? '' : ` (${failure.message})`}` };
-    await sleep(pollMs, undefined, { signal }).catch(() => undefined);
-  }
+    if (isOverdue()) return { reason: `after ${timeoutMs / 1000} s ${reason}${failure === undefined ? '' : ` (${failure.message})`}` };
+    return AGAIN;
+  });
 }

@@ -2,9 +2,9 @@
  * The cluster lock makes backups, proofs, maintenance and membership changes mutually exclusive. etcd cannot always
  * grant it. The table below defines what each operation does in that case.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
+import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
 import { command } from '../../util/quote.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -169,23 +169,26 @@ export class ClusterLock {
   }
 
   async #acquire(signal: AbortSignal): Promise<void> {
-    if (this.#coordination === undefined) return;
+    const coordination = this.#coordination;
+    if (coordination === undefined) return;
     const { work, purpose, ttlSeconds, manual, progress } = this.#options;
     const policy = manual === true ? 'wait' : POLICIES.busy[work];
-    const startedMs = performance.now();
-    const deadlineMs = startedMs + LOCK_WAIT_TIMEOUT_MS;
-    for (;;) {
-      const result = await this.#coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
+    const polling: PollOptions = {
+      timeoutMs: LOCK_WAIT_TIMEOUT_MS,
+      intervalMs: ({ elapsedMs }) => Math.min(Math.max(LOCK_POLL.minMs, elapsedMs() * LOCK_POLL.share), LOCK_POLL.maxMs),
+      signal,
+    };
+    return poll(polling, async ({ isOverdue }) => {
+      const result = await coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
       if (result.outcome === 'held') return this.#hold(result.lock);
       if (result.outcome === 'unavailable') return this.#continueWithout(result);
       const { holder, permanent } = result;
-      if (policy !== 'wait' || permanent === true || performance.now() > deadlineMs)
+      if (policy !== 'wait' || permanent === true || isOverdue())
         throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
       progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
-      const pauseMs = Math.max(LOCK_POLL.minMs, (performance.now() - startedMs) * LOCK_POLL.share);
-      await sleep(Math.min(pauseMs, LOCK_POLL.maxMs), undefined, { signal }).catch(() => signal.throwIfAborted());
-    }
+      return AGAIN;
+    });
   }
 
   /** Call this before each step that must not run twice. @throws WardenError as {@link acquire} */

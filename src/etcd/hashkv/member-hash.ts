@@ -2,7 +2,7 @@
  * Requests the hash of one member's data (HashKV). The member applies no writes until it has read all its data, and it
  * continues even if the caller aborts.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
@@ -88,14 +88,13 @@ export async function fetchMemberHash(
 
 /** Polling is cheap: rejecting a future revision costs the member nothing. */
 async function retryUntilApplied(request: () => Promise<MemberHash>, signal: AbortSignal): Promise<MemberHash> {
-  const deadlineMs = performance.now() + CATCH_UP_TIMEOUT_MS;
-  for (;;) {
+  return poll({ timeoutMs: CATCH_UP_TIMEOUT_MS, intervalMs: CATCH_UP_POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     try {
       return await request();
     } catch (error) {
       const lags = error instanceof WardenError && error.code === 'revision-future';
-      if (!lags || performance.now() >= deadlineMs) throw error;
+      if (!lags || isOverdue()) throw error;
     }
-    await sleep(CATCH_UP_POLL_INTERVAL_MS, undefined, { signal });
-  }
+    return AGAIN;
+  });
 }

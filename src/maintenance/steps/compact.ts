@@ -9,6 +9,7 @@
  * pages count only after up to three more commits. Without writes there are no commits. The last three revisions are
  * therefore compacted one at a time: each compaction is a commit on every member, and etcd allows it under NOSPACE.
  */
+import { AGAIN, poll } from '../../util/polling.ts';
 import { formatBytes } from '../../util/units.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
@@ -16,7 +17,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { isOwnCompaction } from '../planner/compactor.ts';
 import { pastCutOf } from '../planner/quota/cut.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, pause, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
+import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
 const SINGLE_STEP_REVISIONS = 3n;
 /** Used to compute the timeout. etcd sleeps 10 ms after every 1000 keys (--compaction-sleep-interval). */
@@ -127,10 +128,11 @@ export async function awaitSnapshot(
 ): Promise<StepOutcome> {
   const { events, timings, signal } = context;
   const names = members.map((id) => nameOf(state, id)).join(', ');
-  const started = performance.now();
+  let tookMs = 0;
   let lastProgressMs = -Infinity;
-  for (;;) {
-    const tookMs = Math.round(performance.now() - started);
+  const intervalMs = (): number => Math.min(timings.pollMs, atMostMs - tookMs);
+  return poll<StepOutcome>({ timeoutMs: atMostMs, intervalMs, signal }, async ({ elapsedMs }) => {
+    tookMs = Math.round(elapsedMs());
     const { state: now } = await context.probe(signal);
     const isOpen = now.members.some(({ id, gauges }) => members.includes(id) && (gauges?.snapshotStreams ?? 0) > 0);
     if (!isOpen || tookMs >= atMostMs) {
@@ -144,8 +146,8 @@ export async function awaitSnapshot(
       const seconds = Math.ceil((atMostMs - tookMs) / 1000);
       events.progress({ step: 'await-snapshot', message: `waiting up to ${seconds} s for the snapshot readers on ${names} to finish` });
     }
-    await pause(Math.min(timings.pollMs, atMostMs - tookMs), signal);
-  }
+    return AGAIN;
+  });
 }
 
 /** @returns whether every reachable member has confirmed that it is done */
@@ -173,9 +175,9 @@ async function confirmOnEachMember(revision: bigint, state: ClusterState, contex
 
 /** Waits until no reachable member is compacting in this many consecutive probes. */
 async function waitUntilQuiet(context: StepContext, timeoutMs: number, probes: number): Promise<ClusterState> {
-  const deadline = performance.now() + timeoutMs;
   let before: ClusterState | undefined;
-  for (let quiet = 0; ;) {
+  let quiet = 0;
+  return poll({ timeoutMs, intervalMs: context.timings.pollMs, signal: context.signal }, async ({ isOverdue }) => {
     const { state } = await context.probe(context.signal);
     const busy = state.members.filter((member) => member.reachable && (member.compacting || hasShrunk(before, state, member.id)));
     before = state;
@@ -183,14 +185,14 @@ async function waitUntilQuiet(context: StepContext, timeoutMs: number, probes: n
     if (quiet >= probes) return state;
     const names = busy.map(({ name }) => name).join(', ');
     if (busy.length > 0) context.events.progress({ step: 'compact', message: `waiting for ${names} to finish compacting` });
-    if (performance.now() > deadline) {
+    if (isOverdue()) {
       throw unexpectedResult(
         `${names || 'the members'} had not finished compacting after ${Math.round(timeoutMs / 1000)} s`,
         'an overloaded disk compacts slowly; defragmentation waits until the compaction finishes',
       );
     }
-    await pause(context.timings.pollMs, context.signal);
-  }
+    return AGAIN;
+  });
 }
 
 function hasShrunk(before: ClusterState | undefined, now: ClusterState, id: string): boolean {

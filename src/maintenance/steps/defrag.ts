@@ -9,12 +9,13 @@ import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { wait } from '../../util/waiting.ts';
 import { wasInBackground } from '../planner/defrag-rate.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
 import { startPauseMeter, type PauseMeter } from './pause-meter.ts';
 import { seemsDead, waitUntilServing } from './wait-for-member.ts';
-import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
+import { memberOf, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
 import { upstreamMessage } from '../../etcd/error-causes.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
@@ -236,7 +237,7 @@ async function watchCluster(
   let ledByOther = true;
   let deadSince: number | undefined;
   for (let healthyProbes = 0; healthyProbes < 3;) {
-    await pause(timings.progressIntervalMs, stop);
+    await wait(timings.progressIntervalMs, stop);
     // If no member responds, the next probe may succeed.
     const state = await context.probe(stop).then(
       (observation) => observation.state,

@@ -3,7 +3,8 @@
  * that: with the NonBlockingDefrag feature gate (etcd #22425), a member copies its database in the background and pauses
  * only at the end.
  */
-import { pause, type StepClient } from './step-context.ts';
+import { wait } from '../../util/waiting.ts';
+import { type StepClient } from './step-context.ts';
 
 /** A pause is overestimated by at most this interval and one round trip. */
 const READ_INTERVAL_MS = 25;
@@ -28,7 +29,7 @@ export function startPauseMeter(client: Pick<StepClient, 'linearizableRead'>, si
     while (!signal.aborted) {
       // A failed read is part of the pause.
       await client.linearizableRead(signal).then(onResponse, () => undefined);
-      await pause(READ_INTERVAL_MS, signal).catch(() => undefined);
+      await wait(READ_INTERVAL_MS, signal).catch(() => undefined);
     }
   })();
   return {

@@ -1,9 +1,9 @@
 /** The context and the timeouts that all steps share. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../../context.ts';
 import type { MemberClient } from '../../etcd/client/member-client.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { WardenError } from '../../errors.ts';
+import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import type { Change } from '../record/maintenance-record.ts';
 import type { ActionResult, Observation } from '../types.ts';
@@ -87,10 +87,6 @@ export async function withMember<T>(
   }
 }
 
-export async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  await sleep(ms, undefined, { signal }).catch(() => signal.throwIfAborted());
-}
-
 /** Waits while reporting progress, because the daemon considers a job without progress stalled. */
 export async function settle(ms: number, what: string, context: Pick<StepContext, 'events' | 'signal' | 'timings'>): Promise<void> {
   const deadline = performance.now() + ms;
@@ -98,6 +94,6 @@ export async function settle(ms: number, what: string, context: Pick<StepContext
     const left = deadline - performance.now();
     if (left <= 0) return;
     context.events.progress({ step: 'settle', message: `${what}: ${Math.ceil(left / 1000)} s left` });
-    await pause(Math.min(left, context.timings.progressIntervalMs), context.signal);
+    await wait(Math.min(left, context.timings.progressIntervalMs), context.signal);
   }
 }

@@ -2,9 +2,10 @@
 import { asError } from '../../errors.ts';
 import { includesTimeout } from '../../etcd/error-causes.ts';
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import { lagOf } from '../planner/view.ts';
-import { memberOf, pause, unexpectedResult, type StepContext } from './step-context.ts';
+import { memberOf, unexpectedResult, type StepContext } from './step-context.ts';
 
 /**
  * Waits until the member serves a linearizable read and has caught up. An unresponsive member may still be
@@ -51,7 +52,7 @@ export async function waitUntilServing(member: MemberState, context: StepContext
       lastProgressAt = now;
       events.progress({ step: 'defrag', subject: name, message: `waiting for ${name} to respond and catch up` });
     }
-    await pause(timings.pollMs, signal);
+    await wait(timings.pollMs, signal);
   }
 }
 

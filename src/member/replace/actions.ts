@@ -1,8 +1,8 @@
 /** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
+import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
@@ -130,11 +130,10 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
   }
   context.progress({ step: 'stop', subject: name, message: `stopping ${manager.name}` });
   await manager.stop(context.signal);
-  const deadlineMs = performance.now() + timing.stopMs;
-  for (;;) {
+  await poll(pollOptions(name, timing.stopMs, run), async ({ isOverdue }) => {
     const state = await run.probe(context.signal);
-    if (!isRunning(state)) break;
-    if (performance.now() > deadlineMs) {
+    if (!isRunning(state)) return;
+    if (isOverdue()) {
       const { data, process } = state;
       const what =
         data?.usedBy !== undefined
@@ -146,8 +145,8 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
         hint: 'find that process with `ss -ltnp` or `fuser`, then run the same command again to continue',
       });
     }
-    await wait(name, run);
-  }
+    return AGAIN;
+  });
   crashPoint('after-stop');
   return [`${manager.name} was stopped`];
 }
@@ -243,20 +242,18 @@ function findSettingsProblems(settings: JoinSettings, manager: LocalService, sig
 async function waitUntilConfigured(settings: JoinSettings, manager: LocalService, run: StepContext): Promise<void> {
   const { context, timing } = run;
   const { name } = settings;
-  const deadlineMs = performance.now() + timing.waitMs;
   let last = '';
-  for (;;) {
+  return poll(pollOptions(name, timing.waitMs, run), async ({ isOverdue }) => {
     const faults = await findSettingsProblems(settings, manager, context.signal);
     context.signal.throwIfAborted();
     if (faults.length === 0) return;
     const text = faults.join('\n');
     if (text !== last) run.print(`${name} will not be started until you fix these settings, which etcd-warden cannot edit:\n\n${text}`);
     last = text;
-    if (performance.now() > deadlineMs)
-      throw refused(`${name} was not started: ${faults.join('; ')}`, 'fix the settings, and run the same command again');
+    if (isOverdue()) throw refused(`${name} was not started: ${faults.join('; ')}`, 'fix the settings, and run the same command again');
     context.progress({ step: 'start', subject: name, message: `waiting until the settings of ${name} are correct` });
-    await wait(name, run);
-  }
+    return AGAIN;
+  });
 }
 
 async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
@@ -290,10 +287,9 @@ async function waitForNextStep(
   messageOf: (state: ReplaceState) => string,
 ): Promise<StepNote[]> {
   const { context, timing, runState } = run;
-  const deadlineMs = performance.now() + timing.waitMs;
   let message = `waiting for ${name}`;
   let exitDeadlineMs = Infinity;
-  for (;;) {
+  return poll(pollOptions(name, timing.waitMs, run), async ({ isOverdue }) => {
     // A probe can fail during an election.
     const state = await run.probe(context.signal).catch(asError);
     if (context.signal.aborted) throw interruption(context.signal, `waiting for ${name}`);
@@ -311,20 +307,19 @@ async function waitForNextStep(
       const exit = state.process.peerPort === 'open' ? undefined : await runState.findStartFailure?.(context.signal);
       if (exit !== undefined) throw exit;
     }
-    if (performance.now() > deadlineMs)
+    if (isOverdue())
       throw new WardenError('timeout', `${message}: timed out after ${formatDurationShort(timing.waitMs)}${failure}`, {
         hint: 'run the same command again to continue',
       });
     context.progress({ step: step.kind, subject: name, message: `${message}${failure}` });
-    await wait(name, run);
-  }
+    return AGAIN;
+  });
 }
 
 function keyOf(step: Step): string {
   return 'member' in step ? `${step.kind} ${step.member.id}` : step.kind;
 }
 
-async function wait(name: string, { context: { signal }, timing }: StepContext): Promise<void> {
-  await sleep(timing.pollMs, undefined, { signal }).catch(() => undefined);
-  if (signal.aborted) throw interruption(signal, `waiting for ${name}`);
+function pollOptions(name: string, timeoutMs: number, { context: { signal }, timing }: StepContext): PollOptions {
+  return { timeoutMs, intervalMs: timing.pollMs, signal, abortError: () => interruption(signal, `waiting for ${name}`) };
 }

@@ -20,7 +20,7 @@ import { isServing, listenPeerUrlOf, type StartWatch, startWatched, waitUntilSer
 import type { EtcdService } from '../../platform/service/types.ts';
 import { isSet } from '../../platform/settings.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { wait } from '../../util/waiting.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { joinProgress } from '../join.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
 import { type RestartFacts, restartGates } from './gates.ts';
@@ -101,21 +101,21 @@ export async function planRestart(request: RestartRequest, context: JobContext):
   }
 
   async function catchUp(findFailure: StartWatch, hadQuorum: boolean): Promise<string | undefined> {
-    const deadlineMs = performance.now() + (hadQuorum ? request.timeoutMs : ELECTION_GRACE_MS);
-    for (;;) {
+    const polling = { timeoutMs: hadQuorum ? request.timeoutMs : ELECTION_GRACE_MS, intervalMs: POLL_MS, signal };
+    return poll(polling, async ({ isOverdue }) => {
       const view = await probe();
       const { done, message } = view instanceof Error ? { done: false, message: view.message } : joinProgress(name, ownIn(view));
       if (done) return undefined;
       const failure = await findFailure(signal);
       if (failure !== undefined) throw failure;
-      if (performance.now() > deadlineMs && !hadQuorum) return message;
-      if (performance.now() > deadlineMs)
+      if (isOverdue() && !hadQuorum) return message;
+      if (isOverdue())
         throw new WardenError('timeout', `${service.name} was restarted, but: ${message}`, {
           hint: 'restart no other member; run `etcd-warden doctor`',
         });
       progress({ step: 'catch-up', subject: name, message });
-      await wait(POLL_MS, signal);
-    }
+      return AGAIN;
+    });
   }
 
   const gates = await evaluate(first);

@@ -4,6 +4,7 @@ import { connect as connectTls } from 'node:tls';
 import { WardenError } from '../../errors.ts';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
@@ -45,11 +46,11 @@ export async function startWatched(service: EtcdService, signal: AbortSignal): P
  * @throws WardenError `surprise` with the last error of etcd, or `timeout`
  */
 export async function waitUntilServing(service: EtcdService, url: string, findFailure: StartWatch, signal: AbortSignal): Promise<void> {
-  const deadlineMs = performance.now() + START_TIMEOUT_MS;
-  while (!(await isServing(url, signal))) {
+  return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
+    if (await isServing(url, signal)) return;
     const failure = await findFailure(signal);
     if (failure !== undefined) throw failure;
-    if (performance.now() > deadlineMs) {
+    if (isOverdue()) {
       // Only a static pod can lack a log.
       const hasLog = (await service.readLog(signal)).length > 0;
       const log = hasLog ? `read its log with \`${service.commands.log}\`` : 'it has not started: read `journalctl -u kubelet`';
@@ -57,8 +58,8 @@ export async function waitUntilServing(service: EtcdService, url: string, findFa
         hint: `${log}, then run the same command again`,
       });
     }
-    await wait(POLL_MS, signal);
-  }
+    return AGAIN;
+  });
 }
 
 /** An open port proves nothing, because etcd listens before it reads its data. This sends no credentials, and trusts no response. */

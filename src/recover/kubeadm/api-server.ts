@@ -10,7 +10,7 @@ import { isServing } from '../../platform/service/start.ts';
 import { unitService } from '../../platform/service/systemd.ts';
 import { givenSettings, parseYaml, valueOf } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
-import { wait } from '../../util/waiting.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import {
   ADMIN_KUBECONFIG,
   configMapPath,
@@ -93,16 +93,15 @@ export async function readLocalConnection(root = '/', path = ADMIN_KUBECONFIG, u
 /** @throws WardenError `timeout`, with the checks that the API server reports as failed */
 export async function waitForApiServer({ root, timeoutMs, signal }: HostOptions & { readonly timeoutMs: number }): Promise<void> {
   const connection = await readLocalConnection(root);
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
+  return poll({ timeoutMs, intervalMs: POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     const problem = await probeReadiness(connection, signal);
     if (problem === undefined) return;
-    if (performance.now() >= deadline)
+    if (isOverdue())
       throw new WardenError('timeout', `the API server of this host is not ready after ${Math.round(timeoutMs / 1000)}s: ${problem}`, {
         hint: 'read its log in /var/log/pods/kube-system_kube-apiserver-*, or `journalctl -u kubelet` if it has none; then run the same command again',
       });
-    await wait(POLL_INTERVAL_MS, signal);
-  }
+    return AGAIN;
+  });
 }
 
 /**
@@ -110,14 +109,14 @@ export async function waitForApiServer({ root, timeoutMs, signal }: HostOptions 
  * @returns why it does not. etcd works without it, so the recovery goes on
  */
 export async function waitForApiServerUnit(unit: string, signal: AbortSignal): Promise<string | undefined> {
-  const deadline = performance.now() + UNIT_TIMEOUT_MS;
   const service = unitService(unit);
-  for (; ; await wait(POLL_INTERVAL_MS, signal)) {
+  return poll({ timeoutMs: UNIT_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     const { localUrl } = describeApiServer(await readComponentCommand(unit, signal));
     if (await isServing(localUrl, signal)) return undefined;
-    const fault = performance.now() > deadline ? `does not respond at ${localUrl}` : await service.findExit(0, signal);
+    const fault = isOverdue() ? `does not respond at ${localUrl}` : await service.findExit(0, signal);
     if (fault !== undefined) return `${unit} ${fault}: read \`${service.commands.log}\``;
-  }
+    return AGAIN;
+  });
 }
 
 /** @returns undefined if the API server is ready */

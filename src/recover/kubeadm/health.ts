@@ -5,8 +5,8 @@ import { objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { LeaseList } from '../../kubernetes/objects.ts';
 import { readComponentCommand } from '../../platform/instances/api-server.ts';
 import { exists } from '../../platform/instances/files.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { command } from '../../util/quote.ts';
-import { wait } from '../../util/waiting.ts';
 import type { LocalMember } from '../host/types.ts';
 import { readLocalConnection } from './api-server.ts';
 import { ADMIN_KUBECONFIG, type Connection, readKubeconfig, requestObject, locateUserKubeconfig } from './client.ts';
@@ -43,14 +43,15 @@ export async function checkHealth({ units: [unit] = [] }: LocalMember, query: He
   const kubeconfig = unit === undefined || (await exists(ADMIN_KUBECONFIG)) ? ADMIN_KUBECONFIG : locateUserKubeconfig();
   if ((await readKubeconfig(kubeconfig, '/'))?.cert === undefined)
     return { works: [], problems: [`nothing was checked, because ${kubeconfig} has no client certificate: try \`kubectl get nodes\``] };
-  for (const startedMs = performance.now(); ; await wait(POLL_MS, signal)) {
+  return poll({ timeoutMs: SETTLE_MS, intervalMs: POLL_MS, signal }, async ({ isOverdue, elapsedMs }) => {
     const found = await probeHealth(kubeconfig, unit, revision, signal).catch(asError);
     signal.throwIfAborted();
     const health: Health =
       found instanceof Error ? { works: [], problems: [`${kubeconfig} cannot use this API server: ${found.message}`] } : found;
     const reportMs = health.nodes?.silent.some(isAwaited) === true ? REPORT_MS : 0;
-    if (performance.now() - startedMs >= (health.problems.length > 0 ? SETTLE_MS : reportMs)) return health;
-  }
+    const isFinal = health.problems.length > 0 ? isOverdue() : elapsedMs() >= reportMs;
+    return isFinal ? health : AGAIN;
+  });
 }
 
 async function probeHealth(

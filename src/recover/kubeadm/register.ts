@@ -4,7 +4,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap, Node, NodeList } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { wait } from '../../util/waiting.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { type ApiServerManifest, readLocalConnection } from './api-server.ts';
 import { configMapPath, type Connection, endpointUrlOf, requestObject } from './client.ts';
 import type { RebuildFacts } from './rebuild.ts';
@@ -37,17 +37,18 @@ export async function registerControlPlane(facts: RebuildFacts, options: RetryOp
 
 export async function retry(work: () => Promise<void>, failure: string, options: RetryOptions & { readonly hint: string }): Promise<void> {
   const { timeoutMs, signal, hint } = options;
-  for (const deadline = performance.now() + timeoutMs; ; await wait(RETRY_MS, signal))
+  return poll({ timeoutMs, intervalMs: RETRY_MS, signal }, async ({ isOverdue }) => {
     try {
       return await work();
     } catch (cause) {
       signal.throwIfAborted();
-      if (performance.now() >= deadline)
-        throw new WardenError('timeout', `${failure}: ${asError(cause).message}`, {
-          hint: `${hint}, then run the same command again`,
-          cause,
-        });
+      if (!isOverdue()) return AGAIN;
+      throw new WardenError('timeout', `${failure}: ${asError(cause).message}`, {
+        hint: `${hint}, then run the same command again`,
+        cause,
+      });
     }
+  });
 }
 
 /** Replaces the old server, and an old CA, in the ConfigMaps from which nodes and kubeadm learn them. */

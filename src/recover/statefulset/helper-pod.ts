@@ -5,7 +5,7 @@ import type { ContainerStatus, Event, Pod } from '../../kubernetes/objects.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { type HelperInput, helperManifestOf, type HelperParts } from './helper-manifest.ts';
 import { conditionOf, findStartError } from './pod-state.ts';
-import { poll } from './pods.ts';
+import { waitUntil } from './pods.ts';
 
 /** The volume cannot be mounted. The message is the reason. */
 export class MountError extends WardenError {
@@ -65,7 +65,7 @@ export async function withinQuota(create: () => Promise<string>, signal: AbortSi
     reason = exceeded;
     return false;
   };
-  if (await poll(isCreated, QUOTA_RELEASE_MS, signal)) return;
+  if (await waitUntil(isCreated, QUOTA_RELEASE_MS, signal)) return;
   throw new WardenError('failed', `the ResourceQuota has no room for a helper pod: ${reason}`, {
     hint: 'raise the quota, and run the same command again',
   });
@@ -85,7 +85,7 @@ export async function waitUntilRunning(kubectl: Kubectl, name: string, signal: A
     if (isStuck || phase === 'Failed' || pod === undefined) throw await explain(kubectl, name, pod, signal);
     return phase === 'Running';
   };
-  if (await poll(isRunning, START_TIMEOUT_MS, signal)) return pod;
+  if (await waitUntil(isRunning, START_TIMEOUT_MS, signal)) return pod;
   throw await explain(kubectl, name, pod, signal);
 }
 

@@ -13,7 +13,7 @@ import type { Json } from '../../kubernetes/types.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { omissionsOf } from '../../restore/loss/source.ts';
-import { wait } from '../../util/waiting.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import type { Histories, PastPodRun } from '../decide/pods/types.ts';
 import type { BuiltCluster } from '../succession.ts';
 import type { Rebuild } from '../types.ts';
@@ -117,13 +117,14 @@ export class JournalStore {
       new WardenError('locked', `another \`recover\` is working on this StatefulSet${holder ? `, on ${holder}` : ''}`, {
         hint: 'wait until it has finished, or stop it there',
       });
-    const deadlineMs = seen?.holder ? performance.now() + EXPIRY_MS : 0;
-    while (performance.now() < deadlineMs) {
-      progress({ step: 'lock', message: `checking whether the \`recover\` on ${seen?.holder} still runs` });
-      await wait(RENEW_MS / 2, signal);
-      const now = await this.#get();
-      if (now?.renewed !== seen?.renewed) throw locked(now?.holder);
-    }
+    if (seen?.holder)
+      await poll({ timeoutMs: EXPIRY_MS, intervalMs: RENEW_MS / 2, signal }, async ({ attempt, isOverdue }) => {
+        const now = attempt === 1 ? seen : await this.#get();
+        if (now?.renewed !== seen.renewed) throw locked(now?.holder);
+        if (isOverdue()) return;
+        progress({ step: 'lock', message: `checking whether the \`recover\` on ${seen.holder} still runs` });
+        return AGAIN;
+      });
     const data = { holder: this.#holder, renewed: new Date().toISOString() };
     const input = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: this.#name }, data };
     const taken =

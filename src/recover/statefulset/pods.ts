@@ -5,18 +5,19 @@ import type { PersistentVolumeClaim, Pod, StatefulSet } from '../../kubernetes/o
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { wait } from '../../util/waiting.ts';
 
 const POLL_MS = 500;
 /** A pod has 30 seconds to exit by default, and a chart may give it minutes. */
 const STOP_TIMEOUT_MS = 10 * 60_000;
 
 /** @returns false if the time ran out */
-export async function poll(isDone: () => Promise<boolean>, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-  for (const deadlineMs = performance.now() + timeoutMs; performance.now() < deadlineMs; await wait(POLL_MS, signal))
-    if (await isDone()) return true;
-  return false;
+export async function waitUntil(isDone: () => Promise<boolean>, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  return poll({ timeoutMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
+    if (isOverdue()) return false;
+    return (await isDone()) ? true : AGAIN;
+  });
 }
 
 export async function scale(kubectl: Kubectl, set: EtcdStatefulSet, replicas: number, signal: AbortSignal): Promise<void> {
@@ -56,7 +57,7 @@ export async function stopPods(kubectl: Kubectl, set: EtcdStatefulSet, stop: Sto
     await remove(left.filter(isLost), '--force');
     return left.length === 0;
   };
-  if (await poll(isStopped, timeoutMs, signal)) return;
+  if (await waitUntil(isStopped, timeoutMs, signal)) return;
   throw new WardenError('timeout', `${left.map(nameOf).join(', ')} did not stop within ${formatDurationShort(timeoutMs)}`, {
     hint: 'raise --timeout. If its node is off and stays off, name it in --lost',
   });
@@ -108,7 +109,7 @@ export async function releaseClaims(
       const isOurs = nameOf(pod) === member.pod.name || nameOf(pod).startsWith(`${member.pod.name}-recover-`);
       if (uses && isOurs) await kubectl.run(['delete', 'pod', nameOf(pod), '--force', '--ignore-not-found', '--wait=false'], { signal });
     }
-    if (!(await poll(isGone, STOP_TIMEOUT_MS, signal)))
+    if (!(await waitUntil(isGone, STOP_TIMEOUT_MS, signal)))
       throw new WardenError('timeout', `${object} is not deleted`, { hint: `\`${kubectl.line('describe', object)}\` shows what uses it` });
   }
 }

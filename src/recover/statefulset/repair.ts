@@ -8,7 +8,7 @@ import { needsNewPvc } from '../decide/pods/volumes.ts';
 import type { AbandonedData } from './export.ts';
 import { examinedOf, openHelper, readVerdictInput } from './plan.ts';
 import { conditionOf, type ExaminedPod, type PodState, readPodStates } from './pod-state.ts';
-import { createClaims, poll, recreatePod, releaseClaims, retainVolumes } from './pods.ts';
+import { createClaims, recreatePod, releaseClaims, retainVolumes, waitUntil } from './pods.ts';
 import type { Session } from './session.ts';
 import { whileStarting } from './start-watch.ts';
 
@@ -96,7 +96,7 @@ async function waitUntilScheduled(
     [state = pod] = await readPodStates(kubectl, set, [pod.member], signal);
     return state.node !== undefined && state.volume === undefined;
   };
-  if (await poll(isScheduled, timeoutMs, signal)) return examinedOf(state, { volume: { kind: 'empty' }, moved: [] });
+  if (await waitUntil(isScheduled, timeoutMs, signal)) return examinedOf(state, { volume: { kind: 'empty' }, moved: [] });
   const reason = conditionOf(state.pod, 'PodScheduled', 'message') || 'it has no pod';
   throw new WardenError('timeout', `${pod.name} is not scheduled: ${reason}`);
 }

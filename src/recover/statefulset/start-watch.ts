@@ -5,7 +5,7 @@ import type { Pod } from '../../kubernetes/objects.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { wait } from '../../util/waiting.ts';
 import { conditionOf, containerOf, findStartError, readLastExit } from './pod-state.ts';
-import { listPods, poll } from './pods.ts';
+import { listPods, waitUntil } from './pods.ts';
 import type { Session } from './session.ts';
 import { nameOf } from '../../platform/statefulset/kubectl.ts';
 
@@ -110,6 +110,6 @@ export async function waitUntilReady(session: Session): Promise<{ readonly ready
     failures = await watch.findFailures(unready);
     return ready + failures.length === members.length;
   };
-  await poll(isSettled, READY_TIMEOUT_MS, signal);
+  await waitUntil(isSettled, READY_TIMEOUT_MS, signal);
   return { ready, warnings: failures.map(({ message, hint }) => `${message}; ${hint}`) };
 }

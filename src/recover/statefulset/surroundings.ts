@@ -4,7 +4,7 @@ import { mergeSuccessions } from '../../format/succession.ts';
 import type { OtherHistory } from '../../restore/loss/account/types.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
 import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/claims.ts';
-import { wait } from '../../util/waiting.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { findRivalAtStart } from '../decide/pods/rivals.ts';
 import type { Surroundings } from '../decide/pods/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
@@ -51,21 +51,20 @@ export async function claim(
     clientUrl: member.clientUrl,
   };
   const stores = await publishClaim(inputs.stores, cluster.name, own, context);
-  const deadlineMs = performance.now() + GIVE_WAY_MS;
-  let stored = await listRecoveries(stores, cluster.name, context);
-  for (;;) {
+  let stored: Awaited<ReturnType<typeof listRecoveries>> | undefined;
+  return poll({ timeoutMs: GIVE_WAY_MS, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
+    const latest = await listRecoveries(stores, cluster.name, context);
+    // A store that no longer responds has not withdrawn anything.
+    if (stored === undefined || latest.isComplete) stored = latest;
     const successions = mergeSuccessions([...journal.earlier, ...stored.successions]);
     const claims = stored.claims.map((each) => ({ ...each, isLive: false }));
     const rival = findRivalAtStart({ claims, successions }, journal);
     if (rival === undefined) return;
-    if (!rival.mayGiveWay || performance.now() > deadlineMs) {
+    if (!rival.mayGiveWay || isOverdue()) {
       if (journal.mayHaveServed !== true)
         await publishClaim(stores, cluster.name, { ...own, serial: serial + 1, withdrawn: true }, context);
       throw rival.refusal;
     }
-    await wait(POLL_MS, signal);
-    const again = await listRecoveries(stores, cluster.name, context);
-    // A store that no longer responds has not withdrawn anything.
-    if (again.isComplete) stored = again;
-  }
+    return AGAIN;
+  });
 }

@@ -22,6 +22,7 @@ import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts'
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { inspectDataDir } from '../../restore/from-member/inspect.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
 import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
@@ -242,15 +243,14 @@ export const TASKS = {
 
 async function verifyMembers(built: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
   const compareRecord = recordedIn(built, 'restoreRecord');
-  const deadlineMs = performance.now() + START_TIMEOUT_MS;
-  for (;;) {
+  return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: 0, signal }, async ({ isOverdue }) => {
     const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
     const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
     const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
     if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
-    if (result.outcome !== 'waiting' || performance.now() > deadlineMs)
-      return verdictOf(result, built.rebuild, compareRecord, 'read the logs of the pods');
-  }
+    if (result.outcome !== 'waiting' || isOverdue()) return verdictOf(result, built.rebuild, compareRecord, 'read the logs of the pods');
+    return AGAIN;
+  });
 }
 
 /** Each member has a database of its own. A defragmentation pauses it, so the leader comes last. */

@@ -3,7 +3,6 @@
  * recorded ID, takes part in the quorum, and has exactly the data that was restored. The check waits for late members,
  * and stops at the first difference that waiting cannot resolve.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { compareHashes, type HashedMember, hasOnlyTransientErrors } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -11,6 +10,7 @@ import { fetchMemberHash } from '../../etcd/hashkv/member-hash.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import type { RestoreContext } from '../build/types.ts';
 import { readExpirations } from './expired-keys.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
@@ -41,18 +41,17 @@ const POLL_INTERVAL_MS = 500;
  */
 export async function checkRestored(options: CheckOptions): Promise<RestoredCheck> {
   const { compareRecord, access, signal, progress } = options;
-  const deadline = performance.now() + (options.timeoutMs ?? DEFAULT_WAIT_MS);
-  for (;;) {
+  return poll({ timeoutMs: options.timeoutMs ?? DEFAULT_WAIT_MS, intervalMs: POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     const probe = await probeRestoredCluster(access, BigInt(`0x${compareRecord.clusterId}`), signal);
     const comparison = compareMembers(compareRecord, probe);
     const { different, late, present } = comparison;
     const state = { record: compareRecord, probe, comparison, hashed: [] };
     if (different.length > 0) return checkResult('differs', different, state);
     if (late.length === 0) return await checkHashes(options, state);
-    if (performance.now() >= deadline) return checkResult('waiting', late, state);
+    if (isOverdue()) return checkResult('waiting', late, state);
     progress({ step: 'members', message: `${present.size} of ${compareRecord.members.length} members respond; waiting: ${late[0]}` });
-    await sleep(POLL_INTERVAL_MS, undefined, { signal });
-  }
+    return AGAIN;
+  });
 }
 
 interface CheckState {

@@ -1,10 +1,10 @@
 /** Finds the restore that created a cluster: the newest restore record whose cluster ID the members report. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
+import { poll, AGAIN } from '../../util/polling.ts';
 import type { RestoreContext } from '../build/types.ts';
 import { throwIfPermanent } from './probe.ts';
 
@@ -26,8 +26,7 @@ export interface RecordSearch {
  */
 export async function findRestoreRecord({ records, access, signal, progress, timeoutMs }: RecordSearch): Promise<RestoreRecord> {
   const newestFirst = records.toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time));
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
+  return poll({ timeoutMs, intervalMs: POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     let found: RestoreRecord | undefined;
     const choose = (responding: readonly bigint[]): bigint | undefined => {
       found = newestFirst.find(({ clusterId }) => responding.some((id) => hex(id) === clusterId));
@@ -46,9 +45,8 @@ export async function findRestoreRecord({ records, access, signal, progress, tim
       );
     const failure = asError(view);
     throwIfPermanent(failure, signal);
-    if (performance.now() >= deadline)
-      throw new WardenError('unreachable', `no member responded in time: ${failure.message}`, { cause: failure });
+    if (isOverdue()) throw new WardenError('unreachable', `no member responded in time: ${failure.message}`, { cause: failure });
     progress({ step: 'members', message: `no member has responded yet: ${failure.message}` });
-    await sleep(POLL_INTERVAL_MS, undefined, { signal });
-  }
+    return AGAIN;
+  });
 }

@@ -1,9 +1,9 @@
 /** Starts etcd on a scratch member, and waits until it has applied its raft log to the database. */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { WardenError } from '../../errors.ts';
+import { wait } from '../../util/waiting.ts';
 import { etcdExitError } from '../build/scratch/exit-error.ts';
 import { PID_FILE } from '../../data-dir/drill-directory.ts';
 import { startGuarded } from '../build/scratch/guarded-process.ts';
@@ -49,7 +49,7 @@ export async function applyLog(request: ApplyRequest): Promise<void> {
       if (code !== undefined) throw etcdExitError(etcd, code);
       if (performance.now() - since > STALL_TIMEOUT_MS)
         throw new WardenError('timeout', `etcd ${binary.version} has applied no raft log entry for ${STALL_TIMEOUT_MS / 60_000} minutes`);
-      await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      await wait(POLL_INTERVAL_MS, signal);
     }
   } finally {
     await etcd.stop();
