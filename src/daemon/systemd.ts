@@ -2,10 +2,8 @@
  * Reports to systemd through the `systemd-notify` command, because Node cannot send to datagram sockets. The message
  * then comes from a child process, so the unit needs NotifyAccess=all (see sd_notify(3)).
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
-import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { runBinary } from '../util/run-binary.ts';
 import { MAX_SLEEP_MS, type Clock } from './clock.ts';
 
 export interface SystemdNotifier {
@@ -27,12 +25,10 @@ export function systemdNotifier(environment: NodeJS.ProcessEnv, logger: Logger, 
     watchdogMs: active ? watchdogMs(environment) : undefined,
     async send(...assignments) {
       if (!active) return;
-      try {
-        await promisify(execFile)(command, [...assignments], { timeout: NOTIFY_TIMEOUT_MS, env: { PATH, NOTIFY_SOCKET: socket } });
-      } catch (error) {
-        if (!hasFailed) logger.warn({ error: asError(error) }, 'cannot notify systemd; check that systemd-notify is installed');
-        hasFailed = true;
-      }
+      const { error } = await runBinary(command, assignments, { timeoutMs: NOTIFY_TIMEOUT_MS, env: { PATH, NOTIFY_SOCKET: socket } });
+      if (error === undefined || hasFailed) return;
+      logger.warn({ error }, 'cannot notify systemd; check that systemd-notify is installed');
+      hasFailed = true;
     },
   };
 }

@@ -3,10 +3,10 @@
  * (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
  * inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
  */
-import { execFile } from 'node:child_process';
 import { readdirSync, readlinkSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { runBinary } from '../util/run-binary.ts';
 import { formatDevice, isWithin, mountOf, readMounts } from './mounts.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
@@ -140,11 +140,11 @@ async function readProcessName(pid: string): Promise<string> {
 
 async function probeWithFlock(files: readonly string[], signal: AbortSignal): Promise<string | undefined> {
   for (const path of files.filter((file) => file.endsWith('db'))) {
-    const code = await new Promise<number | undefined>((resolve) => {
-      const options = { env: { PATH: process.env['PATH'] }, timeout: FLOCK_TIMEOUT_MS, signal };
-      execFile('flock', ['-n', '-s', path, 'true'], options, (error) => resolve(error === null ? 0 : Number(error.code)));
-    });
-    if (code === LOCK_HELD_EXIT_CODE) return `a process that is not visible in /proc holds the lock on ${path}`;
+    const options = { env: { PATH: process.env['PATH'] }, timeoutMs: FLOCK_TIMEOUT_MS, signal };
+    const result = await runBinary('flock', ['-n', '-s', path, 'true'], options).catch(() => undefined);
+    // A host may lack flock, but a lack of memory must not pass for an unused file.
+    if (result?.code === 'ENOMEM') throw result.error;
+    if (result?.code === LOCK_HELD_EXIT_CODE) return `a process that is not visible in /proc holds the lock on ${path}`;
   }
   return undefined;
 }

@@ -1,12 +1,11 @@
 /** Gives the service the directories that it writes to. */
-import { execFile } from 'node:child_process';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { refused, WardenError } from '../errors.ts';
 import { changeOwner } from '../data-dir/owner.ts';
 import { command } from '../util/quote.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
+import { runBinary } from '../util/run-binary.ts';
 import { findForeignEntry } from './own-store.ts';
 import type { UsedPath } from './units.ts';
 
@@ -57,8 +56,11 @@ export async function requireUsableDirectory(path: string): Promise<void> {
 /** Creates the static user too, unless it exists. */
 export async function giveToService(paths: readonly string[], signal: AbortSignal): Promise<void> {
   try {
-    const options = { signal, timeout: TIMEOUT_MS, env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } };
-    if ((await readServiceUser()) === undefined) await promisify(execFile)(ADD_USER[0]!, ADD_USER.slice(1), options);
+    const options = { signal, timeoutMs: TIMEOUT_MS, env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } };
+    if ((await readServiceUser()) === undefined) {
+      const { error } = await runBinary(ADD_USER[0]!, ADD_USER.slice(1), options);
+      if (error !== undefined) throw error;
+    }
     const { uid, gid } = (await readServiceUser())!;
     for (const path of paths) {
       await makeDirectory(path, 0o700);

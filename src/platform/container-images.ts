@@ -2,12 +2,10 @@
  * Copies a binary out of a container image that this host already has. No image is pulled, and no container is started.
  * The image is always looked up by name: any pod can put a file with the same path into another layer.
  */
-import { execFile } from 'node:child_process';
 import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { asError } from '../errors.ts';
 import { isWithin } from '../data-dir/mounts.ts';
+import { runBinary } from '../util/run-binary.ts';
 import { exists, readText } from './instances/files.ts';
 import { readKubeletSockets } from './start/kubelet.ts';
 
@@ -84,14 +82,11 @@ async function readSnapshotter(root: string): Promise<string | undefined> {
 }
 
 async function runCtr(args: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-  try {
-    await promisify(execFile)('ctr', args, { env: { PATH: process.env['PATH'] }, timeout: CTR_TIMEOUT_MS, killSignal: 'SIGKILL', signal });
-  } catch (error) {
-    signal?.throwIfAborted();
-    const { code, stderr = '' } = error as { code?: unknown; stderr?: string };
-    const reason = code === 'ENOENT' ? 'there is no ctr on the PATH' : stderr.trim().split('\n').at(-1) || asError(error).message;
-    throw new Error(reason, { cause: error });
-  }
+  const env = { PATH: process.env['PATH'] };
+  const { code, stderr, error } = await runBinary('ctr', args, { env, timeoutMs: CTR_TIMEOUT_MS, killSignal: 'SIGKILL', signal });
+  if (error === undefined) return;
+  const reason = code === 'ENOENT' ? 'there is no ctr on the PATH' : stderr.trim().split('\n').at(-1) || error.message;
+  throw new Error(reason, { cause: error });
 }
 
 interface StoredImage {

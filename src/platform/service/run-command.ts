@@ -1,6 +1,6 @@
 /** Runs a tool of the service manager. */
-import { execFile } from 'node:child_process';
-import { asError, WardenError } from '../../errors.ts';
+import { WardenError } from '../../errors.ts';
+import { runBinary } from '../../util/run-binary.ts';
 
 const COMMAND_TIMEOUT_MS = 120_000;
 
@@ -11,12 +11,9 @@ export async function runCommand(
   signal: AbortSignal,
   codes: readonly number[] = [],
 ): Promise<string> {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  execFile(executable, [...args], { signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 }, (error, stdout, stderr) => {
-    if (error === null || (!signal.aborted && typeof error.code === 'number' && codes.includes(error.code))) return resolve(stdout);
-    if (signal.aborted) return reject(asError(signal.reason));
-    const detail = stderr.trim().split('\n').slice(-3).join('; ') || error.message.split('\n')[0];
-    reject(new WardenError('failed', `${[executable, ...args].join(' ')}: ${detail}`, { cause: error }));
-  });
-  return promise;
+  const options = { signal, timeoutMs: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 };
+  const { code, stdout, stderr, error } = await runBinary(executable, args, options);
+  if (error === undefined || (typeof code === 'number' && codes.includes(code))) return stdout;
+  const detail = stderr.trim().split('\n').slice(-3).join('; ') || error.message.split('\n')[0];
+  throw new WardenError('failed', `${[executable, ...args].join(' ')}: ${detail}`, { cause: error });
 }

@@ -1,30 +1,17 @@
 /** Runs the host's own tools, because only they know its users, ACLs and units. */
-import { execFile } from 'node:child_process';
 import { isRoot } from '../../data-dir/owner.ts';
+import { runBinary, type RunResult } from '../../util/run-binary.ts';
 import { architectureEnvironment } from './architecture.ts';
 import type { Account } from './types.ts';
 
 const TOOL_TIMEOUT_MS = 5_000;
 
-interface ToolResult {
-  /** The exit code, or why the tool did not run, such as `ENOENT`. Null after a timeout. */
-  readonly code: number | string | null | undefined;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
 /** @param account needs root, and has no effect otherwise */
-export async function runTool(argv: readonly string[], signal: AbortSignal, account?: Account): Promise<ToolResult> {
+export async function runTool(argv: readonly string[], signal: AbortSignal, account?: Account): Promise<RunResult> {
   const asUser = account && ['setpriv', `--reuid=${account.uid}`, `--regid=${account.gid}`, `--groups=${account.groups.join(',')}`];
   const [binary, ...args] = [...(asUser !== undefined && isRoot() ? asUser : []), ...argv];
   const env = { PATH: process.env['PATH'], LC_ALL: 'C', ...architectureEnvironment() };
-  const options = { signal, timeout: TOOL_TIMEOUT_MS, cwd: '/', env };
-  const result = await new Promise<ToolResult>((resolve) => {
-    execFile(binary!, args, options, (error, stdout, stderr) => resolve({ code: error === null ? 0 : error.code, stdout, stderr }));
-    // Some failures to execute a file are thrown at once.
-  }).catch(({ code }: NodeJS.ErrnoException) => ({ code, stdout: '', stderr: '' }));
-  signal.throwIfAborted();
-  return result;
+  return runBinary(binary!, args, { signal, timeoutMs: TOOL_TIMEOUT_MS, cwd: '/', env });
 }
 
 /** Tries the access as that user. Returns false if that cannot be tried. */

@@ -1,12 +1,12 @@
 /** Lets kubeadm generate the files of a control plane in a scratch directory. It changes nothing else, and contacts no cluster. */
-import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { stringify } from 'yaml';
-import { asError, refused } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
+import { runBinary } from '../../util/run-binary.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import type { FileContent } from './file-sets.ts';
 import { type Pod, PODS } from './manifests.ts';
@@ -164,23 +164,13 @@ interface Outcome {
   readonly failure: string | undefined;
 }
 
-function execute(binary: string, args: readonly string[], variables: Record<string, string>, signal: AbortSignal): Promise<Outcome> {
-  return new Promise((resolve, reject) => {
-    execFile(binary, [...args], { signal, timeout: TIMEOUT_MS, env: { ...process.env, ...variables } }, (error, stdout, stderr) => {
-      if (signal.aborted) return reject(asError(signal.reason));
-      if (error === null) return resolve({ stdout, stderr, failure: undefined });
-      // klog's lines are warnings.
-      const lines = stderr.split('\n').filter((line) => !/^(?:[IW]\d{4} |To see the stack trace|$)/.test(line));
-      const unexplained = error.code === 'ENOENT' ? 'it is not in the PATH' : error.message.split('\n')[0];
-      resolve({
-        stdout,
-        stderr,
-        failure:
-          lines
-            .slice(-3)
-            .join('; ')
-            .replace(/^error: /, '') || unexplained,
-      });
-    });
-  });
+async function execute(binary: string, args: readonly string[], variables: Record<string, string>, signal: AbortSignal): Promise<Outcome> {
+  const env = { ...process.env, ...variables };
+  const { code, stdout, stderr, error } = await runBinary(binary, args, { signal, timeoutMs: TIMEOUT_MS, env });
+  if (error === undefined) return { stdout, stderr, failure: undefined };
+  // klog's lines are warnings.
+  const lines = stderr.split('\n').filter((line) => !/^(?:[IW]\d{4} |To see the stack trace|$)/.test(line));
+  const unexplained = code === 'ENOENT' ? 'it is not in the PATH' : error.message.split('\n')[0];
+  const lastLines = lines.slice(-3).join('; ');
+  return { stdout, stderr, failure: lastLines.replace(/^error: /, '') || unexplained };
 }

@@ -1,6 +1,6 @@
 /** Finds the etcd binaries on this host, and reads their versions. */
-import { execFile } from 'node:child_process';
 import { architectureEnvironment } from '../../platform/start/architecture.ts';
+import { runBinary } from '../../util/run-binary.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
 export interface EtcdBinary {
@@ -71,10 +71,7 @@ function minorOf(version: string): EtcdMinor | undefined {
 }
 
 async function runVersionCommand(path: string, argument: string, signal: AbortSignal): Promise<string | (Error & { code?: unknown })> {
-  const options = { env: minimalEnvironment(), timeout: VERSION_TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 64 * 1024, signal } as const;
-  const output = await new Promise<string | Error>((resolve) => {
-    execFile(path, [argument], options, (error, stdout) => resolve(error ?? stdout));
-  });
-  signal.throwIfAborted();
-  return output;
+  const limits = { timeoutMs: VERSION_TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 64 * 1024 } as const;
+  const { stdout, error } = await runBinary(path, [argument], { ...limits, env: minimalEnvironment(), signal });
+  return error ?? stdout;
 }

@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { refused } from '../../errors.ts';
+import { runBinary } from '../../util/run-binary.ts';
 
 const CHCON_TIMEOUT_MS = 60_000;
 const SELINUX_MOUNT = '/sys/fs/selinux';
@@ -24,12 +24,8 @@ export async function copySelinuxLabel(
 ): Promise<void> {
   if (!(await hasSelinux(selinux))) return;
   const args = ['--recursive', `--reference=${reference}`, path];
-  const failure = await new Promise<string | undefined>((resolve) => {
-    execFile(chcon, args, { env: { PATH: process.env['PATH'], LANG: 'C' }, timeout: CHCON_TIMEOUT_MS, signal }, (error, _, stderr) =>
-      resolve(error === null ? undefined : stderr.trim() || error.message),
-    );
-  });
-  signal.throwIfAborted();
-  if (failure === undefined) return;
-  throw refused(`cannot give ${path} the SELinux label of ${reference}: ${failure}`, hint);
+  const env = { PATH: process.env['PATH'], LANG: 'C' };
+  const { stderr, error } = await runBinary(chcon, args, { env, timeoutMs: CHCON_TIMEOUT_MS, signal });
+  if (error === undefined) return;
+  throw refused(`cannot give ${path} the SELinux label of ${reference}: ${stderr.trim() || error.message}`, hint);
 }

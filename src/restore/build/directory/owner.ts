@@ -1,9 +1,8 @@
 /** Decides who owns the restored directories. On most hosts etcd runs as a dedicated user. */
-import { execFile } from 'node:child_process';
 import { stat } from 'node:fs/promises';
-import { promisify } from 'node:util';
 import { isRoot, mayChownTo, currentOwner, type Owner } from '../../../data-dir/owner.ts';
 import { refused, usageError } from '../../../errors.ts';
+import { runBinary } from '../../../util/run-binary.ts';
 import type { Directory } from './location.ts';
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
@@ -26,13 +25,9 @@ export async function parseOwner(text: string, signal: AbortSignal): Promise<Own
 
 async function lookUpId(name: string, [binary, ...args]: readonly [string, ...string[]], signal: AbortSignal): Promise<number> {
   if (/^\d{1,10}$/.test(name) && Number(name) <= MAX_ID) return Number(name);
-  try {
-    const { stdout } = await promisify(execFile)(binary, args, { timeout: LOOKUP_TIMEOUT_MS, signal });
-    const found = /^(?:[^:\n]*:[^:\n]*:)?(\d+)/.exec(stdout)?.[1];
-    if (found !== undefined) return Number(found);
-  } catch {
-    signal.throwIfAborted();
-  }
+  const { code, stdout } = await runBinary(binary, args, { timeoutMs: LOOKUP_TIMEOUT_MS, signal });
+  const found = /^(?:[^:\n]*:[^:\n]*:)?(\d+)/.exec(stdout)?.[1];
+  if (code === 0 && found !== undefined) return Number(found);
   const kind = binary === 'getent' ? 'group' : 'user';
   throw usageError(`--owner: this host has no ${kind} ${JSON.stringify(args.at(-1))}`, 'give USER, USER:GROUP, or their numbers');
 }

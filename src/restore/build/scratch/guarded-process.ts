@@ -2,10 +2,11 @@
  * Starts a child process that exits with this process, even if this process is killed. Node cannot set a parent-death
  * signal, so a shell reads from a pipe held by this process and kills the child when the pipe closes.
  */
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, setPriority } from 'node:os';
 import { WardenError } from '../../../errors.ts';
+import { runBinary } from '../../../util/run-binary.ts';
 import { raceTimeout } from '../../../util/timeouts.ts';
 import { minimalEnvironment } from '../etcd-binaries.ts';
 
@@ -101,9 +102,7 @@ async function lowerPriority({ pid }: ChildProcess): Promise<void> {
     // Some containers forbid it.
   }
   // Without ionice, the kernel derives the lowest best-effort priority from the niceness.
-  await new Promise<void>((resolve) => {
-    execFile('ionice', ['-c', '3', '-p', String(pid)], { env: minimalEnvironment(), timeout: 2_000 }, () => resolve());
-  });
+  await runBinary('ionice', ['-c', '3', '-p', String(pid)], { env: minimalEnvironment(), timeoutMs: 2_000 });
 }
 
 function spawnError(error: unknown): WardenError {

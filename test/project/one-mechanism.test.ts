@@ -1,0 +1,37 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+
+const SOURCE = join(import.meta.dirname, '../../src');
+const files = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'))
+  .map((path) => ({ path, text: readFileSync(join(SOURCE, path), 'utf8') }));
+
+/** A file that matches all `signs` has a copy of the helper. Each exception has its reason. */
+const MECHANISMS = [
+  {
+    helper: 'util/timeouts.ts',
+    signs: [/AbortSignal\.timeout\(|Promise\.race\(.*\b(?:sleep|delay|wait|timeout|timedOut)\b/],
+    exceptions: {
+      'http/page/script.ts': 'runs in the browser',
+      'catalog/clusters.ts': 'an idle timeout, which each result restarts',
+    },
+  },
+  {
+    helper: 'util/polling.ts',
+    signs: [/\b(?:deadline|end)(?:Ms)? = (?:performance|Date)\.now\(\) \+/, /await (?:wait|sleep|delay|setTimeout)\(/],
+    exceptions: {
+      'etcd/client/transient-retry.ts': 'divides the timeout of one call among its attempts',
+      'etcd/kv/live-data.ts': 'the time budget of a scan',
+      'maintenance/steps/step-context.ts': 'a countdown, which checks nothing',
+      'platform/service/control-plane-units.ts': 'several units share one grace period',
+    },
+  },
+  { helper: 'util/backoff.ts', signs: [/(?:Ms|_MS) \* 2 \*\*|Math\.min\(2 \* [\w.]+Ms\b/], exceptions: {} },
+  { helper: 'util/run-binary.ts', signs: [/\bexec(?:File|Sync|FileSync)\b/], exceptions: {} },
+];
+
+test.each(MECHANISMS)('no file has its own copy of $helper', ({ helper, signs, exceptions }) => {
+  const copies = files.filter(({ path, text }) => path !== helper && signs.every((sign) => sign.test(text)));
+  expect(copies.map(({ path }) => path).sort()).toEqual(Object.keys(exceptions).sort());
+});
