@@ -3,7 +3,7 @@ import type { Backup } from '../../catalog/types.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/plural.ts';
 import type { SameEtcd } from '../same-etcd.ts';
 import type { OpenedSnapshot } from '../types.ts';
 import type { PutPlan } from './types.ts';
@@ -96,15 +96,11 @@ export function warningsOf(
       kubernetes.encrypted > 0,
       `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys`,
     ],
-    [omittedLeases > 0, `${count(omittedLeases)} had a lease in the backup and will have none; --with-lease restores leases`],
-    [own > 0, `${count(own)} belonging to etcd-warden, such as its lock, will not be put back`],
-    [expiredLeases > 0, `${count(expiredLeases)} will have no lease, because the lease in the backup has expired`],
-    [leased > 0, `${count(leased)} will be deleted when the lease in the live cluster expires`],
+    [omittedLeases > 0, `${count(omittedLeases, 'key')} had a lease in the backup and will have none; --with-lease restores leases`],
+    [own > 0, `${count(own, 'key')} belonging to etcd-warden, such as its lock, will not be put back`],
+    [expiredLeases > 0, `${count(expiredLeases, 'key')} will have no lease, because the lease in the backup has expired`],
+    [leased > 0, `${count(leased, 'key')} will be deleted when the lease in the live cluster expires`],
     [newLeases, 'keys with a restored lease will be deleted when that lease expires'],
   ];
   return warnings.filter(([applies]) => applies).map(([, text]) => text);
-}
-
-function count(keys: number): string {
-  return plural(keys, '1 key', `${keys} keys`);
 }

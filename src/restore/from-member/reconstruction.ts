@@ -1,5 +1,5 @@
 /** Describes data that was reconstructed because a member's database is damaged. All fields are JSON-serializable. This module is pure. */
-import { plural } from '../../util/plural.ts';
+import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 
 export interface Reconstruction {
@@ -77,7 +77,7 @@ export function lossSentences(reconstruction: Reconstruction | undefined): strin
   const { revision, loss } = reconstruction ?? {};
   if (loss === undefined) return [];
   const { holes, doubtfulKeys, unlistedEstimate, lostEnd, olderVersions } = loss;
-  const keys = (count: number): string => plural(count, '1 key', `${count} keys`);
+  const keys = (number: number): string => count(number, 'key');
   const listed = [...Map.groupBy(doubtfulKeys, ({ doubt }) => doubt)].map(([doubt, group]) => {
     const objects = group.length <= MAX_LISTED ? undefined : Map.groupBy(group, (each) => placeOf(each) ?? each.key);
     const largest = [...(objects ?? [])].toSorted(([, a], [, b]) => b.length - a.length);
