@@ -6,15 +6,21 @@ on:
     tags: ['v*']
 
 permissions:
-  contents: write
-  packages: write
+  contents: read
 
 defaults:
   run:
     shell: bash
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   release:
+    needs: ci
+    permissions:
+      contents: write
+      packages: write
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -75,4 +81,4 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: |
           gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --title "etcd-warden $VERSION" --generate-notes \
-            --notes "Image: \`$IMAGE:$VERSION\`. Chart: \`oci://$IMAGE/charts/etcd-warden\`, version $VERSION."
+            --notes "Image: \`$IMAGE:$VERSION\`. Chart: \`oci://$IMAGE/charts/etcd-warden\`, version $VERSION. Before an upgrade, read the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."

@@ -31,6 +31,12 @@ function runStep(name: string, variables: Readonly<Record<string, string>>): Pro
   return run('bash', ['-eo', 'pipefail', '-c', script], { cwd: checkout, env });
 }
 
+test('nothing is published before CI has passed on the tag', () => {
+  const ci = './.github/workflows/ci.yml';
+  expect(jobs).toMatchObject({ ci: { uses: ci }, release: { needs: 'ci' } });
+  expect(parse(readFileSync(join(ROOT, ci), 'utf8')).on).toHaveProperty('workflow_call');
+});
+
 test('a tag that differs from the version publishes nothing', async () => {
   const variables = { GITHUB_REF_NAME: 'v0.0.1', GITHUB_REPOSITORY: 'team/backups' };
   await expect(runStep('Choose the version and the image name', variables)).rejects.toThrow('the tag is v0.0.1');
