@@ -46,21 +46,28 @@ interface Result {
 }
 
 export async function benchQuota({ seconds, only }: { readonly seconds: number; readonly only: string | undefined }): Promise<boolean> {
-  const rows: string[][] = [];
   let isWithinLimit = true;
   for (const name of only?.split(',') ?? Object.keys(LOADS)) {
     const load = LOADS[name];
     if (load === undefined) throw new Error(`--only: ${name} is not one of ${Object.keys(LOADS).join(', ')}`);
-    // The writers are paced by the clock, so the three clusters run side by side, under the same background load.
-    const results = await Promise.all(KEEPERS.map((keeper) => measureKeeper(keeper, load, seconds)));
+    const results = await measureKeepers(load, seconds);
+    const rows: string[][] = [];
     for (const [index, { writes, refused, slowestMs, leastHistoryMs }] of results.entries()) {
       const history = Number.isFinite(leastHistoryMs) ? (leastHistoryMs / 1000).toFixed(0) : 'all';
       rows.push([name, KEEPERS[index]!, `${refused} of ${writes}`, (slowestMs / 1000).toFixed(2), history]);
     }
     if (load.fillSeconds >= PROMISED_FILL_SECONDS && results[0]!.refused > 0) isWithinLimit = false;
+    console.log(table(['writer', 'kept by', 'refused writes', 'longest pause, s', 'least history, s'], rows));
   }
-  console.log(table(['writer', 'kept by', 'refused writes', 'longest pause, s', 'least history, s'], rows));
   return isWithinLimit;
+}
+
+/** Small clusters run side by side, under the same background load. Large ones take turns, because they would saturate the disk. */
+async function measureKeepers(load: Load, seconds: number): Promise<Result[]> {
+  if (load.quotaMiB === SMALL.quotaMiB) return Promise.all(KEEPERS.map((keeper) => measureKeeper(keeper, load, seconds)));
+  const results: Result[] = [];
+  for (const keeper of KEEPERS) results.push(await measureKeeper(keeper, load, seconds));
+  return results;
 }
 
 async function measureKeeper(keeper: Keeper, load: Load, seconds: number): Promise<Result> {
@@ -133,7 +140,7 @@ async function runScript(cluster: Cluster, quotaBytes: number, end: AbortSignal)
     const { dbSize, revision } = await cluster.members[0]!.status();
     if (dbSize < 0.8 * quotaBytes) continue;
     for (const args of [['compact', '--physical', String(revision)], ['defrag'], ['alarm', 'disarm']])
-      await cluster.etcdctl(['--command-timeout=60s', ...args], { timeoutMs: 60_000 });
+      await cluster.etcdctl(['--command-timeout=5m', ...args], { timeoutMs: 300_000 });
   }
 }
 
