@@ -35,7 +35,9 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   const isInDanger = evaluateQuota(known).some(({ code }) => IN_DANGER.has(code));
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
   const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
-  return reportOf('quota', { measured: measuredText(allFacts, by), findings, gaps: gapsOf(allFacts) });
+  // A finding says more than the warning of `status`.
+  const warning = isInDanger ? undefined : report.quotaWarning;
+  return reportOf('quota', { measured: measuredText(allFacts, warning, by), findings, gaps: gapsOf(allFacts) });
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
@@ -73,20 +75,18 @@ export function loadCatalog({
   return listing;
 }
 
-function measuredText(facts: QuotaFacts, by: CheckContext['by']): string {
+function measuredText(facts: QuotaFacts, warning: string | undefined, by: CheckContext['by']): string {
   const member = fullest(facts.state);
   if (member === undefined) return 'no member reports its database size';
-  const forecast = forecastText(facts);
-  const { live, nowMs } = facts.state;
-  const [now, then] = [live?.largest?.[0]?.prefix, facts.contents?.prefixes[0]?.prefix];
-  const ago = formatDurationShort(Math.max(0, nowMs - (facts.contents?.atMs ?? nowMs)));
-  const largest =
-    now !== undefined ? `the largest prefix is ${now}` : then !== undefined ? `${ago} ago the largest prefix was ${then}` : undefined;
-  return [
-    usedText(member),
-    ...(forecast === undefined ? [] : [forecast]),
-    ...(largest === undefined || by !== 'operator' ? [] : [largest]),
-  ].join('; ');
+  // These can name keys, so the daemon's reports omit them.
+  const details = by === 'operator' ? [largestPrefixText(facts), warning] : [];
+  return [usedText(member), forecastText(facts), ...details].filter((part) => part !== undefined).join('; ');
+}
+
+function largestPrefixText({ state: { live, nowMs }, contents }: QuotaFacts): string | undefined {
+  if (live?.largest?.[0] !== undefined) return `the largest prefix is ${live.largest[0].prefix}`;
+  if (contents?.prefixes[0] === undefined) return undefined;
+  return `${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago the largest prefix was ${contents.prefixes[0].prefix}`;
 }
 
 function gapsOf(facts: QuotaFacts): string[] {

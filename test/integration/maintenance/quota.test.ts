@@ -55,6 +55,8 @@ test("the first run of a timer cuts below etcd's own retention, and says what to
     expect.stringMatching(/was cut to the latest \d+ revisions.*instead of 10h.*--auto-compaction-retention/),
   ]);
   expect(await inUseShare(cluster)).toBeLessThan(0.8);
+  const doctor = await runWarden(['doctor', '--endpoints', cluster.endpoints.join(), '--json']);
+  expect(doctor.stdout).toContain('the history does not fit the quota');
 });
 
 test('live data near the quota costs no history, and its writer is named', async () => {
