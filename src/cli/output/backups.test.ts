@@ -103,6 +103,14 @@ describe('catalog notes', () => {
     ]);
   });
 
+  test('advises the way back from an emptied generation, until a later one has a backup', () => {
+    const generations = [{ lineage: 'def', clusterId: 'c1', firstId: 'b2', accepted: false, released: false }];
+    const emptied = backup({ id: 'b2', emptiedAfter: 'b1', manifest: { ...sampleManifest(), lineage: 'def', empty: true } });
+    const backups = [backup({ id: 'b1' }), emptied];
+    expect(catalogNotes({ ...empty, generations, backups })[0]).toMatch(/`etcd-warden recover b1`.*on purpose: etcd-warden accept-cluster/);
+    expect(catalogNotes({ ...empty, generations, backups: [...backups, backup({ id: 'b3' })] })[0]).not.toContain('recover');
+  });
+
   test('names a modified manifest even if another store has the signed one', () => {
     const backup = { id: '20261122T100000123Z-k3f9qa' };
     const anomaly = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;

@@ -1,5 +1,7 @@
 /** Formats backups as tables and as JSON. */
+import { howToRecover } from '../../backup/inventory/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
+import { dataLossOf, describeDataLoss } from '../../catalog/history/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
@@ -168,8 +170,17 @@ function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', str
   return { after: text(doubt.afterMs), before: text(doubt.beforeMs) };
 }
 
+/** Only for the generation of the newest backup: going back would give up the writes of a later one. */
+function dataLossText(catalog: Catalog, lineage: string, acceptCommand: string): string | undefined {
+  const newest = catalog.backups.findLast((backup) => !isImported(backup));
+  const loss = dataLossOf(catalog, newest);
+  if (loss?.emptied.manifest.lineage !== lineage) return undefined;
+  return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: ${acceptCommand}`;
+}
+
 /** Lists problems in the catalog that the operator should know about. */
-export function catalogNotes({ cluster, backups, generations, discontinuities, anomalies, unreachable }: Catalog): string[] {
+export function catalogNotes(catalog: Catalog): string[] {
+  const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
   const accept = `if this is the right cluster: ${acceptCommand}`;
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
@@ -182,13 +193,12 @@ export function catalogNotes({ cluster, backups, generations, discontinuities, a
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
     ...generations
       .filter(({ lineage }) => lineage !== IMPORTED_LINEAGE)
-      .flatMap(({ accepted, clone, lineage, clusterId, firstId }, index) =>
-        accepted || clone === true
-          ? []
-          : [
-              `generation ${index + 1} (${lineage}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed; ${accept}`,
-            ],
-      ),
+      .flatMap((generation, index) => {
+        const { accepted, clone, lineage, clusterId, firstId } = generation;
+        if (accepted || clone === true) return [];
+        const note = `generation ${index + 1} (${lineage}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
+        return `${note}; ${dataLossText(catalog, lineage, acceptCommand) ?? accept}`;
+      }),
     ...generations
       .filter(({ clone }) => clone === true)
       .map(
