@@ -9,7 +9,7 @@ import { isAnyOnThisHost, isForeign, type Match, matchInstances, type WantedClus
 import type { Directories, EtcdInstance, Launch } from './instances/types.ts';
 import type { Platform } from './platform-table.ts';
 import type { RancherNode } from './rancher-node.ts';
-import { configFileOf } from './settings.ts';
+import { configFileOf, valueOf } from './settings.ts';
 
 /** How one member runs. */
 export interface MemberSetup {
@@ -26,6 +26,8 @@ export interface MemberSetup {
   readonly form?: 'variable' | 'file' | undefined;
   /** On systemd, the client URLs that the unit advertises and listens on. */
   readonly clients?: Pick<Launch, 'clientUrls' | 'listenClientUrls'>;
+  /** The `quota-backend-bytes` of an etcd that no unit or manifest starts. */
+  readonly quota?: string | undefined;
   /** An OpenShift operator manages etcd, so its members must not be changed manually. */
   readonly openshift?: true;
   /** A path of the host. Undefined if it is unknown or {@link DetectedPlatform.doubt} is set. */
@@ -220,6 +222,7 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
           clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls },
         }
       : {}),
+    ...(platform === 'plain' && { quota: valueOf(effective, 'quota-backend-bytes') }),
     ...(hasDirectories ? { dataDir, walDir, inside: isMapped ? inside : undefined } : {}),
   };
 }

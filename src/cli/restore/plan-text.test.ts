@@ -186,7 +186,7 @@ describe('the remaining steps for a restored member', () => {
   test('are the steps after its restore, excluding the steps of other members', () => {
     const remaining = render(remainingText(planRestore(plannedInput({ platform: 'plain' })), ['m2']), Infinity);
     expect(remaining.match(STEP_TITLES)).toEqual([
-      "1. check that etcd starts with these settings, on each member's host",
+      "1. if a unit or a script starts etcd: give it the flags of the next step, on each member's host",
       '2. start etcd, on m2 (10.0.0.2)',
       '3. check the restored cluster, on this host (m1)',
       '4. start the clients, wherever they run',

@@ -46,6 +46,7 @@ export function planInputOf(
     units: platform.local?.flatMap(({ unit }) => unit ?? []),
     apiServer: platform.apiServer,
     settings: platform.settings,
+    quota: platform.quota,
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),

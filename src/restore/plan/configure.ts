@@ -25,8 +25,9 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
     return [
       step({
         ...COMMON,
+        title: 'if a unit or a script starts etcd: give it the flags of the next step',
         where: EACH_MEMBER_HOST,
-        notes: ['the commands in the next step include these settings. If a systemd unit or a script starts etcd, set them there'],
+        notes: ['keep its other settings, such as certificates and the quota'],
       }),
     ];
   const manifest = platform === 'kubeadm';

@@ -445,9 +445,26 @@ describe('stopping and starting', () => {
     const starts = https.steps.filter(({ name }) => name === 'start-etcd');
     expect(starts.map(({ member }) => member)).toEqual(['m1', 'm2', 'm3']);
     expect(starts[0]?.commands[0]).toMatch(/^etcd --name=m1 --data-dir=\/var\/lib\/etcd .*--initial-cluster-state=existing$/u);
-    expect(starts[0]?.notes).toEqual(['add any other flags that this member needs, such as the certificate flags']);
+    expect(starts[0]?.notes).toEqual([
+      'add any other flags that this member needs, such as the certificate flags',
+      expect.stringContaining('--quota-backend-bytes'),
+    ]);
     const http = planRestore(plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380'));
-    expect(stepOf(http, 'start-etcd').notes).toEqual(['add any other flags that this member needs']);
+    expect(stepOf(http, 'start-etcd').notes[0]).toBe('add any other flags that this member needs');
+    expect(stepOf(http, 'configure').title).toContain('the flags of the next step');
+  });
+
+  test('keeps the quota of an etcd that was started by hand', () => {
+    const start = stepOf(planRestore(plannedInput({ platform: 'plain', quota: '8589934592' })), 'start-etcd');
+    expect(start.commands[0]).toContain(' --quota-backend-bytes=8589934592');
+    expect(start.notes.join()).not.toContain('quota');
+  });
+
+  test('does not search for old data next to a new directory', () => {
+    const input = plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380');
+    const plan = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
+    expect(stepOf(plan, 'clean-up').commands).toEqual([]);
+    expect(stepOf(plan, 'clean-up').notes[0]).toContain('the directory that etcd used before');
   });
 
   test('mentions the API servers unless the backup has no Kubernetes keys', () => {

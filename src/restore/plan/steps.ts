@@ -24,7 +24,7 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     check(input, members),
     hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
     ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
-    cleanUp(members),
+    cleanUp(input, members),
   ];
 }
 
@@ -166,7 +166,7 @@ function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'da
 }
 
 function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
-  const { platform } = input;
+  const { platform, quota } = input;
   const common = {
     name: 'start-etcd',
     title: 'start etcd',
@@ -179,14 +179,17 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
     return [step({ ...common, where: EACH_MEMBER_HOST, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
   if (isInContainer(input)) return [step({ ...common, where: EACH_MEMBER_HOST, notes: ['start its container in your usual way'] })];
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
+  const quotaFlags = quota === undefined ? [] : [`--quota-backend-bytes=${quota}`];
+  const quotaNotes =
+    quota === undefined ? ['if etcd had --quota-backend-bytes, add it: no backup records it, and the default is 2 GiB'] : [];
   return members.map((member) =>
     step({
       ...common,
       where: whereOf(member),
       member: member.name,
-      commands: [command('etcd', ...member.flags)],
+      commands: [command('etcd', ...member.flags, ...quotaFlags)],
       answer: '"ready to serve client requests" in the etcd log',
-      notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`],
+      notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`, ...quotaNotes],
     }),
   );
 }
@@ -253,7 +256,9 @@ export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, r
   });
 }
 
-function cleanUp(members: readonly MemberPlan[]): PlanStep {
+function cleanUp({ targets }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+  const movesNothing = targets.every(({ occupied, walDir }) => occupied === false && walDir === undefined);
+  const replaced = movesNothing ? [] : members.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir]);
   const isStaged = members.some(({ fetch }) => fetch.length > 0);
   return step({
     name: 'clean-up',
@@ -261,13 +266,12 @@ function cleanUp(members: readonly MemberPlan[]): PlanStep {
     why: 'until then, you need them to roll back. They contain all data of the old cluster',
     where: EACH_MEMBER_HOST,
     commands: [
-      ...new Set(
-        members
-          .flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir])
-          .map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*')),
-      ),
+      ...new Set(replaced.map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*'))),
       ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
     ],
-    notes: ['look into each directory first: after a manual move, it may also contain backups or keys'],
+    notes: [
+      ...(movesNothing ? ['this restore moves nothing aside: any old data is still in the directory that etcd used before'] : []),
+      'look into each directory first: after a manual move, it may also contain backups or keys',
+    ],
   });
 }
