@@ -96,8 +96,10 @@ export class Destinations {
   /**
    * Drops slow stores, unless there are no others. The backup is copied to them later.
    * @param known the stores that were too slow for earlier backups
+   * @param throttled the stores whose rate limit would make them miss the deadline
    */
-  dropSlow(known: readonly string[] = []): void {
+  dropSlow(known: readonly string[] = [], throttled: readonly string[] = []): void {
+    for (const name of throttled) this.#late.set(name, storeSlowError(name, 'would not finish the upload in time at its maxRate'));
     for (const name of known) this.#late.set(name, storeSlowError(name, 'has not caught up with earlier backups yet'));
     const quick = this.responsive;
     for (const store of this.#ready) {

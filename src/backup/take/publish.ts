@@ -42,7 +42,7 @@ export interface PublishOptions {
 }
 
 /** The minimum grace period for the other stores. A healthy store accepts its manifest much faster. */
-const MIN_GRACE_PERIOD_MS = 5_000;
+export const MIN_GRACE_PERIOD_MS = 5_000;
 
 /**
  * Never throws for a store failure. Data without a manifest is completed by a later copy or removed by a sweep.

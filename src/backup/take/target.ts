@@ -8,6 +8,7 @@ import { checkSpool, neededBytes, prepareSpoolDirectory } from './spool-director
 import type { SnapshotRun } from './backup-run.ts';
 import { wantsKeyIndex } from './build-index.ts';
 import type { StoreSpace } from './space.ts';
+import { findThrottledStores } from './upload-forecast.ts';
 
 /** @throws WardenError if no store can accept the largest database of the candidates, or the spool cannot */
 export async function prepareTarget(
@@ -26,7 +27,10 @@ export async function prepareTarget(
 
   await space.checkStores(expectedBytes);
   // Only the daemon sets a deadline, and it copies the backup to slow stores later.
-  if (run.deadlineMs !== undefined) destinations.dropSlow(run.request.slowStores);
+  if (run.deadlineMs !== undefined) {
+    const throttled = findThrottledStores(run, largestDatabase, run.deadlineMs);
+    destinations.dropSlow(run.request.slowStores, throttled);
+  }
   const stores = destinations.ready;
   for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? [])) {
     const isHarmless = code === READABLE && isEncrypted;

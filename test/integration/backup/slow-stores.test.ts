@@ -108,6 +108,17 @@ describe.concurrent('while a store is slow', () => {
     expect((await instance.backup(request)).stores).toMatchObject([{ outcome: 'failed' }, { outcome: 'stored' }]);
   });
 
+  test.for([
+    ['no upload starts if the deadline would cancel it at the maxRate of the bucket', 10, 'partial'],
+    ['a maxRate that suffices does not defer the upload', '1MiB', 'complete'],
+  ] as const)('%s', async ([, maxRate, outcome], context) => {
+    const instance = await subject(context, { s3Options: { maxRate } });
+    const request = { deadline: new Date(Date.now() + 600_000).toISOString() };
+    // Only the second backup knows how well the database compresses.
+    expect([await instance.backup(request), await instance.backup(request)]).toMatchObject([{ outcome }, { outcome }]);
+    expect(instance.proxy.requests.some(({ path }) => path.includes('.db.zst'))).toBe(outcome === 'complete');
+  });
+
   test('a directory that becomes usable again gets the backup while the bucket hangs', async (context) => {
     const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
     writeFileSync(instance.disk, 'a file where a directory should be');
