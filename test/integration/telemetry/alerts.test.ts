@@ -92,6 +92,21 @@ describe('the alerts, checked by promtool', () => {
     expect(await run(program('promtool'), ['test', 'rules', file], { timeoutMs: 120_000 })).toContain('SUCCESS');
   });
 
+  test('fire for failed removals, although the prune job has succeeded', async () => {
+    const prunes = { series: 'etcd_warden_jobs_total{instance="a",verb="prune",outcome="ok"}', values: '0+1x70' };
+    const expr = 'group(ALERTS{alertname="EtcdWardenRetentionFails",alertstate="firing"})';
+    const caseOf = async (code: FindingCode, expected: readonly object[]): Promise<object> => ({
+      name: code,
+      interval: '1m',
+      input_series: [...(await exportFindings([code])), prunes],
+      promql_expr_test: [{ expr, eval_time: '10m', exp_samples: expected }],
+    });
+    const tests = [await caseOf('retention-failed', [{ labels: '{}', value: 1 }]), await caseOf('lifecycle-conflict', [])];
+    const file = join(directory, 'removals.test.yaml');
+    writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: EVALUATION_INTERVAL, tests }));
+    expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
+  });
+
   test('treat a job without any target as a scraping fault only while every cluster freshly reports a quorum', async () => {
     const critical = ['EtcdNoLeader', 'EtcdInsufficientMembers', 'EtcdMemberDown'];
     const names = [...critical, 'EtcdNotScraped'];
