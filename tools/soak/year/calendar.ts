@@ -16,7 +16,7 @@ export interface Pace {
   readonly reboots: number;
 }
 
-export const FULL_PACE: Pace = { strideDays: 6, hoursAfterEvent: 2, reboots: 3 };
+export const FULL_PACE: Pace = { strideDays: 18, hoursAfterEvent: 1, reboots: 2 };
 export const SHORT_PACE: Pace = { strideDays: 55, hoursAfterEvent: 0, reboots: 1 };
 
 export interface CalendarHour {

@@ -13,11 +13,13 @@ import { daemonClock, HOUR_MS, jumpTo, MINUTE_MS } from './clock.ts';
 import { createJobExecutor } from './jobs.ts';
 import { samplesOf, warningsOf } from './signals.ts';
 import type { Site } from './site.ts';
-import { TIMEOUT_FACTOR } from './timeouts.ts';
+import { advanceStopwatch, TIMEOUT_FACTOR } from './timeouts.ts';
 import type { HourResult, Runner } from './types.ts';
 
 /** The clock stops at the first of these minutes for `notify.after`, and at the others while a failed backup awaits a retry. */
 const MINUTES = [4, 9, 19, 39];
+/** The daemon repeats its response to a scrape for this long, which may be several hours of the soak. */
+const METRICS_CACHE_MS = 1_000;
 const IDLE_POLLS = 3;
 const POLLING = { everyMs: 10, timeoutMs: (4 * MINUTE_MS) / TIMEOUT_FACTOR };
 /** To the daemon, skipped hours look like a suspended host, so this warning is correct after them. */
@@ -51,6 +53,7 @@ export class DaemonRunner implements Runner {
     }
     this.#backup = 'awaited';
 
+    advanceStopwatch(METRICS_CACHE_MS);
     const response = await fetch(`http://${this.#daemon.address}/metrics`, { headers: { connection: 'close' } });
     const scrape = new Map(samplesOf(await response.text(), 'daemon'));
     const hasSkipped = hourMs - this.#lastHourMs > HOUR_MS;

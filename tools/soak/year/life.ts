@@ -31,6 +31,7 @@ interface RecordedHour {
 
 /** The operator must know by then. */
 const INCIDENT_HOURS = 3;
+const LOCK_HELD_MS = 1_000;
 
 export class Life {
   readonly #site: Site;
@@ -121,6 +122,8 @@ export class Life {
     const { config } = this.#site;
     // A backup with newer data never counts as older.
     const timeMs = Math.max(timeOfId(id)!, this.#expected.at(-1)?.timeMs ?? 0);
+    // A host that has waited for the lock continues after the backup that held it.
+    if (Date.now() <= timeMs) jumpTo(timeMs + LOCK_HELD_MS);
     const all = [...this.#expected, { id, timeMs, hourMs: this.#hourMs }];
     this.#expected = keptBy(config.clusters['main']!.retention, all);
   }

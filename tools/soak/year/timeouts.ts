@@ -4,6 +4,13 @@ export const TIMEOUT_FACTOR = 10;
 /** Shorter timers pace work, and longer ones are long enough. */
 const EXTENDED_MS = { from: 500, to: 120_000 };
 
+let skippedMs = 0;
+
+/** Advances `performance.now()`, which does not follow the jumps of the clock. */
+export function advanceStopwatch(ms: number): void {
+  skippedMs += ms;
+}
+
 export function extendTimeouts(): void {
   const extend = (ms = 0): number => (ms >= EXTENDED_MS.from && ms <= EXTENDED_MS.to ? ms * TIMEOUT_FACTOR : ms);
   globalThis.setTimeout = new Proxy(setTimeout, {
@@ -15,5 +22,5 @@ export function extendTimeouts(): void {
 
   const readStopwatch = performance.now.bind(performance);
   const sinceMs = readStopwatch();
-  performance.now = () => sinceMs + (readStopwatch() - sinceMs) / TIMEOUT_FACTOR;
+  performance.now = () => sinceMs + skippedMs + (readStopwatch() - sinceMs) / TIMEOUT_FACTOR;
 }
