@@ -6,8 +6,7 @@ import { optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy } from '../retention/rules.ts';
 import { policyOn } from '../retention/stores.ts';
 import { targetStoresOf } from '../store/stores.ts';
-
-const DAY_MS = 86_400_000;
+import { DAY_MS } from '../util/units.ts';
 
 export function sparseRetentionNotesOf({ clusters }: Pick<Config, 'clusters'>, now: Date): string[] {
   return Object.values(clusters).flatMap((cluster) => noteOf(cluster, now) ?? []);

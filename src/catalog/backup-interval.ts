@@ -4,9 +4,8 @@
  */
 import { timeOfId } from '../format/ids.ts';
 import type { Manifest } from '../format/types.ts';
+import { DAY_MS, HOUR_MS } from '../util/units.ts';
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 const WEEK_MS = 7 * DAY_MS;
 const SAMPLED_GAPS = 10;
 /** Backups that are closer together than this are manual reruns. */

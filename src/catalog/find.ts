@@ -3,14 +3,13 @@ import { WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
+import { DAY_MS } from '../util/units.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 import { requireLatestWithData } from './history/emptied.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =
   /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(?::(\d{2})([.,]\d{1,9})?)?)?(?: ?(?:(Z|UTC|GMT)|([+-]\d{2})(?::?(\d{2}))?(?: [A-Z]{3,5})?))?$/i;
-
-const DAY_MS = 86_400_000;
 
 /** The maximum number of candidates listed in an error. */
 const MAX_LISTED_CANDIDATES = 5;

@@ -6,6 +6,7 @@
  * only root may read and hash everything. Node cannot create certificates, so this module writes DER (X.680, RFC 5280).
  */
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
+import { DAY_MS } from '../util/units.ts';
 
 export interface DrillCertificate {
   /** The certificate and the key are PEM-encoded. */
@@ -17,7 +18,6 @@ const SEQUENCE = 0x30;
 const SET = 0x31;
 const ECDSA_WITH_SHA256 = tlv(SEQUENCE, oid('1.2.840.10045.4.3.2'));
 const LOOPBACK = Buffer.from([127, 0, 0, 1]);
-const DAY_MS = 86_400_000;
 
 export function createDrillCertificate(now: Date): DrillCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });

@@ -3,9 +3,7 @@ import { keptCountOf } from '../retention/forecast.ts';
 import { NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy } from '../retention/rules.ts';
 import type { KeepRules } from '../retention/types.ts';
-import { formatBytes, formatDuration } from '../util/units.ts';
-
-const HOUR_MS = 3_600_000;
+import { formatBytes, formatDuration, HOUR_MS } from '../util/units.ts';
 
 const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
 const CHOICES: readonly KeepRules[] = [

@@ -3,7 +3,7 @@ import { defectOf, isComplete, isEligible, newestAcceptedBackup } from '../catal
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, notFoundHint } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
-import { formatDuration } from '../util/units.ts';
+import { formatDuration, HOUR_MS } from '../util/units.ts';
 import { usageError, WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
@@ -31,8 +31,6 @@ export interface ChosenBackup {
   /** The requested time (RFC 3339), and how much earlier the backup was taken. */
   readonly requested: { readonly time: string; readonly gapMs: number } | undefined;
 }
-
-const HOUR_MS = 3_600_000;
 
 const MAX_LISTED = 3;
 

@@ -1,9 +1,7 @@
 /** Predicts what keep rules will keep of the backups that a schedule takes. */
+import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { isEmptyPolicy } from './rules.ts';
 import type { KeepRules } from './types.ts';
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 
 /**
  * Estimates how many backups the rules keep once the schedule has run for long enough. The true number varies by a few

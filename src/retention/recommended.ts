@@ -1,8 +1,6 @@
 /** The one retention that the manual, the help, `init`, the examples and the chart recommend. */
-import { formatDuration } from '../util/units.ts';
+import { formatDuration, HOUR_MS } from '../util/units.ts';
 import type { KeepRules } from './types.ts';
-
-const HOUR_MS = 3_600_000;
 
 export const NO_RULES: KeepRules = {
   keepWithinMs: 0,

@@ -1,10 +1,8 @@
 /** Retention across the stores of a cluster: which backups a store should have, and which it gives up when it is short of space. */
+import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { applyRetention } from './apply.ts';
 import { describePolicy, isEmptyPolicy } from './rules.ts';
 import type { ClusterPolicy, RetentionInput, RetentionPolicy, RetentionVerdict } from './types.ts';
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 
 export function policyOn(policy: ClusterPolicy, store: string): RetentionPolicy {
   return policy.stores !== undefined && Object.hasOwn(policy.stores, store) ? policy.stores[store]! : policy;

@@ -14,3 +14,8 @@ export function count(number: number | bigint, one: string, many?: string): stri
 export function times(number: number): string {
   return number === 2 ? 'twice' : plural(number, 'once', `${number} times`);
 }
+
+/** Returns `m1` or `m1, m2 and m3`. */
+export function listText(words: readonly string[]): string {
+  return words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
+}

@@ -4,6 +4,10 @@
  * could mean a month.
  */
 
+export const MINUTE_MS = 60_000;
+export const HOUR_MS = 60 * MINUTE_MS;
+export const DAY_MS = 24 * HOUR_MS;
+
 /** Largest first, as in `1d12h`. */
 const DURATION_UNITS: readonly (readonly [string, number])[] = [
   ['w', 604_800_000],
@@ -41,7 +45,6 @@ export function parseDuration(text: string): number | undefined {
   return wholeNumber(sum);
 }
 
-const DAY_MS = 86_400_000;
 /** In restic, `m` means months. It can mean nothing else after years, or before a unit that is longer than a minute. */
 const PERIOD = /^(?:(\d+(?:\.\d+)?)y)?(?:(\d+(?:\.\d+)?)(?:mo|(?<=y\d+)m(?!in|s)|m(?=[\d.]+[wdh])))?(.*)$/;
 

@@ -20,6 +20,7 @@ import { prefixView } from '../../store/prefix-view.ts';
 import { openStores } from '../../store/stores.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { DAY_MS } from '../../util/units.ts';
 import { inventoryOf, verificationPolicy } from './inventory.ts';
 import type { BackupLimit } from './limits.ts';
 import { PrefixSearch } from './prefix-search.ts';
@@ -39,7 +40,6 @@ const SCAN_TIMEOUT_MS = 10 * 60_000;
 const MAX_INVENTORIES_PER_RESULT = 500;
 /** Clusters are read concurrently to hide the latency of a bucket. */
 const READ_CONCURRENCY = 4;
-const DAY_MS = 86_400_000;
 
 const KEEP_ALL: RetentionConfig = {
   keepLast: 0,

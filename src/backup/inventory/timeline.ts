@@ -1,5 +1,6 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
 import { isImported, isProved, type Backup } from '../../catalog/types.ts';
+import { DAY_MS } from '../../util/units.ts';
 
 /** One day in UTC. The inventory omits days without a backup or drill. */
 export interface TimelineDay {
@@ -13,7 +14,6 @@ export interface TimelineDay {
   readonly drill: 'ok' | 'failed' | undefined;
 }
 
-export const DAY_MS = 24 * 60 * 60_000;
 export const TIMELINE_DAYS = 90;
 
 export function startOfDay(ms: number): number {

@@ -6,11 +6,10 @@ import { describePolicy, isEmptyPolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
 import { describeHeadroom, findHeadroom, type MeasuredDisk } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
-import { formatBytes } from '../../util/units.ts';
+import { formatBytes, HOUR_MS } from '../../util/units.ts';
 import { neededBytes } from './spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
 
-const HOUR_MS = 3_600_000;
 const WEEK_MS = 7 * 24 * HOUR_MS;
 /** A disk with room for this many more backups needs no attention yet, whatever the rules keep. */
 const MAX_BACKUPS_AHEAD = 200;

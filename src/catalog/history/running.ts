@@ -5,13 +5,13 @@
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import { supersededBy } from '../../format/succession.ts';
 import type { Acceptance } from '../../format/types.ts';
+import { HOUR_MS } from '../../util/units.ts';
 import type { Catalog, Generation } from '../types.ts';
 import { promotionsOf } from './clones.ts';
 import { backupsBeforeForks } from './forks.ts';
 import { confirmedLineages, currentGeneration } from './generations.ts';
 import { successionsOf } from './successions.ts';
 
-const HOUR_MS = 3_600_000;
 /** A cluster without a backup for this long has ended, even on a monthly schedule. */
 const MAX_SILENCE_MS = 32 * 24 * HOUR_MS;
 /** Within this time, the original of a copied VM shows itself, even on a daily schedule. */

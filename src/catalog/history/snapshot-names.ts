@@ -5,6 +5,7 @@
  * of `date`.
  */
 import { monthOfName } from '../../util/month-names.ts';
+import { DAY_MS } from '../../util/units.ts';
 
 /** Hours ahead of UTC. `CST` and `IST` are omitted, because they are ambiguous. */
 const ZONES: Readonly<Record<string, number>> = {
@@ -85,7 +86,6 @@ const EARLIEST_MS = Date.UTC(2016, 0);
 /** Matches Unix timestamps from 2001 to 2033, in seconds, milliseconds, microseconds or nanoseconds. */
 const UNIX = /(?<!\d)(1\d{9})(?:(\d{3})(?:\d{3}){0,2})?(?!\d)/g;
 
-const DAY_MS = 86_400_000;
 /** A snapshot is completely written within this time after its name was generated. */
 const MAX_WRITE_DURATION_MS = 30 * 60_000;
 /** The tolerated clock skew between two hosts. */

@@ -1,4 +1,5 @@
 /** Decides which segments to join, so that a day of changes takes only tens of objects. Pure. */
+import { HOUR_MS } from '../../util/units.ts';
 import type { Segment } from '../segments/segments.ts';
 
 export interface JoinPlan<S> {
@@ -10,7 +11,6 @@ export interface JoinPlan<S> {
 
 type Joinable = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
 
-const HOUR_MS = 60 * 60_000;
 /** Segments that were stored in the same period are joined. */
 const PERIOD_MS = 4 * HOUR_MS;
 /** Wait this long after a period, because slow stores may still receive its segments under their old names. */

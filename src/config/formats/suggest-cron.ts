@@ -1,7 +1,7 @@
 /** Translates schedules from k3s, Kubernetes and other tools into valid cron expressions. */
 import { checkCron } from './cron.ts';
 import { didYouMean } from '../../util/suggestions.ts';
-import { parseDuration } from '../../util/units.ts';
+import { MINUTE_MS, parseDuration } from '../../util/units.ts';
 
 const NICKNAMES: Readonly<Record<string, string>> = {
   '@yearly': '0 0 1 1 *',
@@ -21,8 +21,6 @@ const BOUNDS = [
   [1, 12],
   [0, 6],
 ] as const;
-
-const MINUTE_MS = 60_000;
 
 /** Translates `@daily` and `@every 6h`. Returns undefined for an unknown nickname, or an interval that cron cannot express. */
 export function fromNickname(text: string): string | undefined {

@@ -11,6 +11,7 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { DAY_MS, HOUR_MS } from '../../util/units.ts';
 import { isRecord } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
 import { isTime, stateFile, type StateFile } from './state-files.ts';
@@ -51,8 +52,6 @@ export interface LeaderContext extends Pick<ClusterContext, 'clock' | 'logger' |
 
 const EMPTY_HISTORY: LeaderHistory = { last: undefined, changes: [] };
 
-const HOUR_MS = 60 * 60_000;
-const DAY_MS = 24 * HOUR_MS;
 const RETENTION_MS = 7 * DAY_MS;
 /** Limits the size of the state file. */
 const MAX_CHANGES = 500;

@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
-import { DAY_MS, startOfDay } from '../../backup/inventory/timeline.ts';
+import { startOfDay } from '../../backup/inventory/timeline.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { summarize } from '../../http/page/summary.ts';
 import { renderPage } from '../../http/page/page.ts';
+import { DAY_MS } from '../../util/units.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { JobView } from '../jobs/queue.ts';
 import { pageModel, type PageParts } from './page-model.ts';

@@ -1,6 +1,6 @@
 /** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { DAY_MS, startOfDay, TIMELINE_DAYS, type TimelineDay } from '../../backup/inventory/timeline.ts';
+import { startOfDay, TIMELINE_DAYS, type TimelineDay } from '../../backup/inventory/timeline.ts';
 import { worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -9,6 +9,7 @@ import { absentOf } from '../../etcd/cluster/cluster-view.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { DAY_MS } from '../../util/units.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import { assessStatus, worstFirst } from './cluster-findings.ts';

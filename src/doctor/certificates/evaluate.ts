@@ -1,11 +1,9 @@
 /** Evaluates certificates by their validity periods. Pure. */
-import { formatDurationShort } from '../../util/units.ts';
+import { DAY_MS, formatDurationShort } from '../../util/units.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { CertificateKind, Finding } from '../types.ts';
 import { ownerOf, platformOf, renewalOf } from './renewal.ts';
 import type { ObservedCertificate } from './types.ts';
-
-const DAY_MS = 24 * 60 * 60_000;
 
 /**
  * Automatic renewal happens earlier: cert-manager and ACME clients renew when a third of the lifetime is left, RKE2 and

@@ -1,5 +1,6 @@
 /** Determines whether the leader keeps changing. Pure. */
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
+import { MINUTE_MS } from '../../util/units.ts';
 import type { Span } from './span.ts';
 
 export interface ElectionCount {
@@ -10,7 +11,6 @@ export interface ElectionCount {
 /** `now`: the leader changed between the samples. `before`: it changed often since the members started, but may have stopped. */
 export type LeaderChurn = 'now' | 'before' | 'none';
 
-const MINUTE_MS = 60_000;
 const PERIOD_MS = HEALTH_THRESHOLDS.leaderChanges.minutes * MINUTE_MS;
 /** Healthy clusters elect a leader only when a host restarts, so repeated changes within such a short window are no coincidence. */
 const SHORT_WINDOW_MS = MINUTE_MS;

@@ -1,12 +1,12 @@
 /** Formats member measurements as sentences. Pure. */
+import { listText } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
 import { linksOf, type Link, type MemberStats } from './cause.ts';
 import { above } from './histogram.ts';
 
 export function namesOf(members: readonly Pick<MemberStats, 'name'>[]): string {
-  const names = members.map(({ name }) => name);
-  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+  return listText(members.map(({ name }) => name));
 }
 
 /** Reports counts instead of a percentile, because with few fsyncs a single long one determines the percentile. */

@@ -1,4 +1,5 @@
 import type { ClusterView } from '../../etcd/types.ts';
+import { MINUTE_MS } from '../../util/units.ts';
 import type { MetricsSample } from '../metrics-sample.ts';
 import type { NewSetting } from '../../platform/settings.ts';
 import type { Finding } from '../types.ts';
@@ -27,7 +28,6 @@ export interface Condition {
   readonly unchanged?: readonly string[];
 }
 
-const MINUTE_MS = 60_000;
 /** The grace period for a host restart. With a 15-minute schedule, a condition is reported when it is observed twice. */
 export const RESTART_GRACE_MS = 10 * MINUTE_MS;
 /** The grace period for an upgrade or a member replacement. */

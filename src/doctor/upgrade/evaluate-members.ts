@@ -2,7 +2,7 @@
 import { bugsOf, bugText } from '../../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { plural } from '../../util/plural.ts';
+import { listText, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import type { NamedMember } from './membership.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease } from './releases.ts';
@@ -159,6 +159,5 @@ export function versionsText({ members }: Pick<ClusterView, 'members'>): string 
 }
 
 export function namesOf(members: readonly Pick<Member, 'id' | 'name'>[]): string {
-  const names = members.map(labelOf).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
-  return names.length < 2 ? (names[0] ?? '') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+  return listText(members.map(labelOf).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true })));
 }

@@ -3,7 +3,7 @@ import { endsProtection } from '../../doctor/assessment/assess.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { plural } from '../../util/plural.ts';
+import { listText, plural } from '../../util/plural.ts';
 import type { PageCluster, PageModel } from './model.ts';
 import { capitalize } from './text.ts';
 
@@ -82,5 +82,5 @@ function reasonOf(exposed: readonly PageCluster[]): string {
 function namesOf(clusters: readonly PageCluster[]): string {
   const names = clusters.map(({ name }) => name);
   if (names.length > 3) return `${names.length} clusters`;
-  return names.length === 1 ? names[0]! : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+  return listText(names);
 }

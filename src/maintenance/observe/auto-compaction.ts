@@ -3,12 +3,11 @@ import { fetchJson } from '../../etcd/client/http-json.ts';
 import { goDuration } from '../../etcd/log/values.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { givenSettings, type UsedSettings, valueOf } from '../../platform/settings.ts';
+import { HOUR_MS } from '../../util/units.ts';
 import type { ClusterState } from '../planner/types.ts';
 import { findLocalMembers } from './local-members.ts';
 
 type AutoCompaction = ClusterState['autoCompaction'];
-
-const HOUR_MS = 3_600_000;
 
 /**
  * Only the leader compacts, but any member can become the leader. So one member with a retention counts for all.

@@ -1,12 +1,9 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
-import { formatDurationShort } from '../../util/units.ts';
+import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
 import { refused, type Check } from './check.ts';
 import { keepText } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
 import type { View } from './view.ts';
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 
 /** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
 export const MIN_REVISIONS = 1000n;

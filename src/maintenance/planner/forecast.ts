@@ -1,4 +1,5 @@
 /** Predicts from its recent growth when a member will reach its quota. */
+import { DAY_MS } from '../../util/units.ts';
 
 export interface SizeSample {
   readonly timeMs: number;
@@ -16,7 +17,6 @@ export interface Forecast {
   readonly spanMs: number;
 }
 
-const DAY_MS = 24 * 3_600_000;
 /** A shorter span shows the effect of one compaction, not growth. */
 const MIN_SPAN_MS = 3_600_000;
 const MIN_SAMPLES = 6;

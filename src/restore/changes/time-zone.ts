@@ -1,12 +1,10 @@
 /** Interprets a time on the command line. Without a zone it is UTC, although users often mean local time. */
 import { periodOf } from '../../catalog/find.ts';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration, MINUTE_MS } from '../../util/units.ts';
 import { WardenError } from '../../errors.ts';
 
 /** Clock skew between hosts is assumed to be smaller than this. */
 const MAX_CLOCK_SKEW_MS = 5 * 60_000;
-
-const MINUTE_MS = 60_000;
 
 /** Appends this host's UTC offset. Returns undefined if the time already has a zone, or if local time is UTC. */
 export function inLocalTime(time: string): string | undefined {

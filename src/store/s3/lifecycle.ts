@@ -1,11 +1,10 @@
 /** Finds out when the lifecycle rules of a bucket remove our objects. */
 import { GetBucketLifecycleConfigurationCommand, type LifecycleRule } from '@aws-sdk/client-s3';
+import { DAY_MS } from '../../util/units.ts';
 import type { CallOptions, Expiry, SampleObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { headObject } from './head.ts';
 import { querySetting } from './query-setting.ts';
-
-const DAY_MS = 86_400_000;
 
 export function openLifecycle(bucket: Bucket): (samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry> {
   let rules: Awaited<ReturnType<typeof fetchRules>> | undefined;
