@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { declaredPrograms } from '../../tools/programs.ts';
 import { MODES } from '../../tools/setup/table.cjs';
-import { checksOf, CORE_FILES, SHORT_NODES_FILES } from '../../tools/tests/checks.ts';
+import { checksOf, CORE_FILES, EXTENDED_FILES, SHORT_NODES_FILES } from '../../tools/tests/checks.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -13,12 +13,13 @@ function listFiles(args: readonly string[]): string[] {
   return execFileSync(process.execPath, argv, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
 }
 
-test('npm test and test:slow together run each integration test file once', { timeout: 120_000 }, () => {
+test('npm test and test:slow together run each integration test file once, except the extended ones', { timeout: 120_000 }, () => {
   const checks = (['quick', 'slow'] as const).flatMap((suite) => checksOf(suite, { hasSupportChanged: true }));
   const integration = checks.filter(({ args }) => args.includes('integration'));
   const selected = integration.flatMap(({ args, files = [] }) => listFiles([...args.slice(1), ...files]));
   expect(selected.length).toBeGreaterThan(CORE_FILES.length);
-  expect(selected.toSorted()).toEqual(listFiles(['--project', 'integration']).toSorted());
+  const extended = EXTENDED_FILES.map((path) => `[integration] ${path}`);
+  expect([...selected, ...extended].toSorted()).toEqual(listFiles(['--project', 'integration']).toSorted());
 });
 
 test('npm test builds only one etcd and one S3 server', () => {

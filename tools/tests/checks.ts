@@ -46,13 +46,32 @@ export const CORE_FILES = [
   'store/s3-conformance',
 ].map((name) => `test/integration/${name}.test.ts`);
 
+/** Only `npm run test:all` runs these slow files. Each comment names the tests that cover the main case in CI. */
+export const EXTENDED_FILES = [
+  'backup/disk', // backup/headroom, store/local-disk
+  'backup/locks', // etcd/coordination
+  'daemon/repair', // daemon/damage-soak
+  'doctor/advice', // doctor/members, doctor/quota
+  'etcd/third-party-client', // maintenance/round, member/replace
+  'image', // the tests on Kubernetes nodes
+  'kubernetes/chart-values', // kubernetes/chart
+  'kubernetes/keys', // kubernetes/apiserver
+  'maintenance/dead-host', // maintenance/nospace-recovery
+  'maintenance/faults-nospace', // maintenance/nospace-recovery, daemon/maintenance
+  'maintenance/faults-pauses-and-crashes', // maintenance/faults-defrag
+  'maintenance/faults-preconditions', // maintenance/disk-room, and the planner's unit tests
+  'member/replace-interrupted', // member/replace
+  'member/replace-releases', // member/replace
+  'restore/survivor-variants', // restore/survivor
+  'restore/upgrade', // restore/versions
+].map((name) => `test/integration/${name}.test.ts`);
+
 /** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
 export const SHORT_NODES_FILES = [
   'network',
   'control-plane',
   'cronjob',
   'tutorial-cronjob',
-  'statefulset-restore',
   'recover-statefulset-short',
   'recover-kubeasz',
   'readme',
@@ -92,8 +111,8 @@ export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChange
       return QUICK_CHECKS;
     case 'slow':
       return [
-        integrationWithout(hasSupportChanged ? CORE_FILES : [...CORE_FILES, 'test/integration/support/**']),
-        { ...nodes('--testNamePattern=^(?!.*Bitnami)'), files: SHORT_NODES_FILES },
+        integrationWithout([...CORE_FILES, ...EXTENDED_FILES, ...(hasSupportChanged ? [] : ['test/integration/support/**'])]),
+        { ...nodes(), files: SHORT_NODES_FILES },
       ];
     case 'all':
       return [...QUICK_CHECKS, integrationWithout(CORE_FILES), { name: 'stores', ...vitest('stores'), needs: 'stores' }, nodes()];
@@ -105,8 +124,8 @@ function integrationWithout(patterns: readonly string[]): Check {
   return { name: 'integration', ...vitest('integration', ...flags), workers: INTEGRATION_WORKERS, retry: true, needs: 'test' };
 }
 
-function nodes(...flags: string[]): Check {
-  return { name: 'nodes', ...vitest('nodes', ...flags), retry: true, retrySetup: true, needs: 'nodes' };
+function nodes(): Check {
+  return { name: 'nodes', ...vitest('nodes'), retry: true, retrySetup: true, needs: 'nodes' };
 }
 
 function vitest(project: string, ...flags: string[]): Pick<Check, 'script' | 'args' | 'vitest'> {
