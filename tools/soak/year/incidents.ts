@@ -11,6 +11,8 @@ export interface Incident {
   readonly reportedAs: RegExp;
   /** Backups still succeed, so no alert may claim otherwise. */
   readonly sparesBackups: boolean;
+  /** Nothing fails until retention has a backup to remove. */
+  readonly needsRemoval?: boolean;
   readonly begin: (site: Site) => void;
 }
 
@@ -32,6 +34,7 @@ const DENIED_DELETIONS: Incident = {
   name: 'the bucket denies deletions',
   reportedAs: /retention-fail|RetentionFails/,
   sparesBackups: true,
+  needsRemoval: true,
   begin: (site) => deny(site, ['Delete', 'DeleteMany']),
 };
 

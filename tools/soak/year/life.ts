@@ -79,12 +79,21 @@ export class Life {
     return [...violations, ...boundedViolations(measured), ...(await checkRestore(site, oldest))];
   }
 
-  /** Starts a day later, when a verification and removals are due. */
+  /** Starts a day later, when a verification is due. */
   async #runIncident(incident: Incident): Promise<void> {
-    const startMs = this.#hourMs + DAY_MS;
     incident.begin(this.#site);
+    let startMs = this.#hourMs + DAY_MS;
+    while (incident.needsRemoval === true && !this.#isRemovalDue(startMs)) {
+      await this.#runHour(startMs, incident);
+      startMs += DAY_MS;
+    }
     for (let hour = 0; hour < INCIDENT_HOURS; hour++) await this.#runHour(startMs + hour * HOUR_MS, incident);
     endIncident(this.#site);
+  }
+
+  #isRemovalDue(hourMs: number): boolean {
+    const all = [...this.#expected, { id: 'next', timeMs: hourMs, hourMs }];
+    return keptBy(this.#site.config.clusters['main']!.retention, all).length < all.length;
   }
 
   async #runHour(hourMs: number, incident?: Incident): Promise<RecordedHour> {
