@@ -40,7 +40,8 @@ const DENIED_DELETIONS: Incident = {
 
 const DAMAGED_DOWNLOADS: Incident = {
   name: 'the bucket returns damaged data',
-  reportedAs: /verification-failed|VerifyFailed/,
+  // If a new backup follows the verification, the damaged one is no longer the newest, and counts as lost.
+  reportedAs: /verification-failed|VerifyFailed|backups-lost|BackupsLost/,
   sparesBackups: false,
   begin: ({ bucket }) => void bucket.proxy.fail({ verb: 'Get', path: '.db.zst', times: Infinity, action: 'flip-byte' }),
 };
