@@ -1,4 +1,5 @@
 /** Extends the timeouts of this process, so that a busy host does not look like a slow store or an unresponsive member. */
+import { Metadata } from '@grpc/grpc-js';
 
 export const TIMEOUT_FACTOR = 10;
 /** Shorter timers pace work, and longer ones are long enough. */
@@ -19,8 +20,17 @@ export function extendTimeouts(): void {
   });
   const abortAfter = AbortSignal.timeout.bind(AbortSignal);
   AbortSignal.timeout = (ms) => abortAfter(extend(ms));
+  hideDeadlinesFromEtcd();
 
   const readStopwatch = performance.now.bind(performance);
   const sinceMs = readStopwatch();
   performance.now = () => sinceMs + skippedMs + (readStopwatch() - sinceMs) / TIMEOUT_FACTOR;
+}
+
+/** etcd would enforce the original deadline of a call. The client's extended timer still ends it. */
+function hideDeadlinesFromEtcd(): void {
+  const set = Reflect.get(Metadata.prototype, 'set');
+  Metadata.prototype.set = function (key, value) {
+    if (key !== 'grpc-timeout') set.call(this, key, value);
+  };
 }
