@@ -8,7 +8,7 @@ const SOAK = join(import.meta.dirname, '../../../tools/soak/main.ts');
 /** Garbage collection would otherwise take a sixth of the time. */
 const LARGE_HEAP = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
 
-test.each(variants(['cronjob,expiry'], ['outbox']))(
+test.each(variants(['service,expiry'], ['cronjob,outbox']))(
   'the shipped configurations live through a year quietly, keep their backups, and report a failure: %s',
   { timeout: 20 * 60_000 },
   async (installations) => {
