@@ -549,6 +549,7 @@ describe('commands that change stores', () => {
     expect(refused.json().error.message).toContain('before the upgrade');
     expect((await call(['prune', '--keep-last', '1', '--from', path])).code).toBe(0);
     expect(manifests(path)).toHaveLength(2);
+    expect((await call(['delete', '20261120T01', '--from', path])).errLines[0]).toContain('etcd-warden release 20261120T01');
     expect((await call(['release', '20261120T01', '--from', path])).code).toBe(0);
     expect((await call(['delete', '20261120T01', '--from', path])).code).toBe(0);
     expect(manifests(path)).toHaveLength(1);

@@ -96,7 +96,7 @@ describe('rules', () => {
   test('an empty policy deletes nothing', () => {
     const { removed, reasons } = decide(sixDays, {});
     expect(removed).toEqual([]);
-    expect(reasons['2026-11-15']).toEqual(['no rule is set']);
+    expect(reasons['2026-11-15']).toEqual(['no rule is set for this command']);
   });
 
   test('without a backup there is no verdict', () => {

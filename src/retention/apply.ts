@@ -32,7 +32,7 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
       return [lineage, { generation, wanted: reasonsByRule(generation.counted, policy) }];
     }),
   );
-  const empty = isEmptyPolicy(policy) ? ['no rule is set'] : [];
+  const empty = isEmptyPolicy(policy) ? ['no rule is set for this command'] : [];
   let removals = 0;
   return newestFirst(backups)
     .reverse()

@@ -61,12 +61,13 @@ export function planDeletion(
   return holders.map((store) => {
     const needed = changes === undefined ? [] : neededBackups(catalog, store.name, changes, nowMs);
     const { guards, newer } = guardsAgainst({ ...retentionView(catalog, store.name, needed), nowMs }, backup.id);
-    if (guards.length > 0) throw refused(`cannot delete ${backup.id} from ${store.name}: ${guards.join('; ')}`, guardHint(catalog));
+    if (guards.length > 0) throw refused(`cannot delete ${backup.id} from ${store.name}: ${guards.join('; ')}`, guardHint(backup, catalog));
     return { store, newer };
   });
 }
 
-function guardHint({ generations }: Catalog): string {
+function guardHint({ id, held }: Backup, { generations }: Catalog): string {
+  if (held !== undefined) return `to end the hold, run \`etcd-warden release ${id}\``;
   const hint = '`prune` would keep it for the same reason';
   if (generations.length <= 1) return hint;
   return `${hint}. If it belongs to a different cluster, first back up the correct cluster with --accept-cluster, then run \`etcd-warden release\` for this backup`;

@@ -128,7 +128,8 @@ class ClusterProbe {
     await this.#readThrough([...found.values()]);
     const voters = [...found.values()].filter(isVoter);
     const direct = voters.filter(({ endpoint }) => !this.#proxies.has(endpoint));
-    if (!configured.some(isVoter) && voters.length === 0) this.#notes.push(onlyLearnersNote(list, listed));
+    const hasOnlyLearners = configured.length > 0 && !configured.some(isVoter) && voters.length === 0;
+    if (hasOnlyLearners) this.#notes.push(onlyLearnersNote(list, listed));
     // The member list in a database may be stale.
     if (direct.length > 0 && (!configured.some(isVoter) || (this.#proxy !== undefined && listed !== 'quorum'))) {
       ({ list, listed } = await this.#fetchMemberList(direct));

@@ -35,7 +35,7 @@ export function compareMembers(record: RestoreRecord, probe: RestoredClusterProb
     different.push(
       removed
         ? `${endpoint} is member ${hex(memberId)}, which is not in the member list`
-        : `${endpoint} belongs to cluster ${hex(clusterId)}, not to ${record.clusterId}, which this restore created`,
+        : `${endpoint} belongs to cluster ${hex(clusterId)}, not to ${record.clusterId}, which this restore created: check the --data-dir of that etcd`,
     );
   const missing = record.members.filter(({ id }) => !present.has(id));
   if (missing.length > 0) {

@@ -167,6 +167,12 @@ describe('three members', () => {
     ]);
   });
 
+  test('an etcd that was started on its old data gets advice about its directory, and none about learners', async () => {
+    const { result } = await check(record, cluster, [source.endpoints[0]!]);
+    expect(result.reasons[0]).toContain('check the --data-dir of that etcd');
+    expect(result.notes.join()).not.toContain('learners');
+  });
+
   test('a hash mismatch is reported for every affected member, with both hashes', async () => {
     const { result } = await check({ ...record, hash: (record.hash ^ 1) >>> 0 }, cluster);
     expect(result.outcome).toBe('differs');
