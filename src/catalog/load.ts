@@ -60,6 +60,8 @@ export const SLOW_STORE_TIMEOUT_MS = 15_000;
 export interface TrustedCatalogOptions extends Omit<ReadOptions, 'signal' | 'trust'> {
   /** IDs or ID prefixes of backups that need no signature. */
   readonly except?: readonly string[] | undefined;
+  /** A job that runs on a schedule caches a small catalog too. */
+  readonly isRecurring?: boolean;
 }
 
 /** Fewer objects are read within a second, so a command need not leave a file in the state directory. */
@@ -73,11 +75,12 @@ export async function readTrustedCatalog(
   stores: readonly Store[],
   cluster: string,
   { config, signal, now = () => new Date() }: Pick<JobContext, 'config' | 'signal'> & Partial<Pick<JobContext, 'now'>>,
-  { except, ...options }: TrustedCatalogOptions = {},
+  { except, isRecurring = false, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
   const settings = settingsOf(config, cluster);
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
-  const caching = options.cache === undefined ? { cache: catalogCache(config, MIN_CACHED_OBJECTS), reread } : {};
+  const minObjects = isRecurring ? 0 : MIN_CACHED_OBJECTS;
+  const caching = options.cache === undefined ? { cache: catalogCache(config, minObjects), reread } : {};
   const stored = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
   if (settings === undefined) return stored;
   // A caller with its own listing polls many clusters, and must not pay a request for each.

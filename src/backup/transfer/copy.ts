@@ -58,7 +58,8 @@ const LOCKED_COPY_HINT =
 export async function copyMissing(cluster: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   const { name, retention } = cluster;
   return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
-    const { catalog, changes } = await readChangesAndBases(stores, await loadCatalog(stores, name, context), context);
+    const listed = await loadCatalog(stores, name, context, { isRecurring: true });
+    const { catalog, changes } = await readChangesAndBases(stores, listed, context);
     const endMs = performance.now() + MAX_ROUND_MS;
     const reachable = stores.filter((store) => catalog.unreachable.every((each) => each.store !== store.name));
     const copyTo = async (to: Store): Promise<CopyLine[]> => {

@@ -293,7 +293,7 @@ function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine
     ]);
     const identities = await loadIdentities(cluster);
     const reread = request.which === 'all' ? [''] : request.which;
-    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread });
+    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread, isRecurring: true });
     const lines: VerifyLine[] = [];
     for (const store of stores.filter(({ name }) => request.store === undefined || request.store === name)) {
       for (const backup of backups) {
@@ -318,7 +318,7 @@ function verifyChanges(
     ]);
     const identities = await loadIdentities(cluster);
     // Any manifest may be that of a base backup, so none comes from the cache.
-    const catalog = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread: [''] });
+    const catalog = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread: [''], isRecurring: true });
     return verifyChangeLog(stores, catalog, { ...request, identities, includesKnownDamage: false }, context);
   });
 }

@@ -63,7 +63,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
       const signal = AbortSignal.any([context.signal, lock.signal]);
       const view = await probeCluster(access, { signal, logger });
       lock.requireCluster(view.clusterId);
-      const catalog = await loadCatalog(stores, name, { ...context, signal }, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+      const catalog = await loadCatalog(stores, name, { ...context, signal }, { timeoutMs: SLOW_STORE_TIMEOUT_MS, isRecurring: true });
       const run: ProveRun = {
         stores,
         cluster,
