@@ -258,6 +258,15 @@ describe('a command', () => {
     expect(existsSync(stateDir)).toBe(false);
   });
 
+  test('reads only the newest manifest of a small store again if it recurs', async () => {
+    const [stateDir, store] = [newDirectory(), memoryStore('local')];
+    seedMany([store], 3);
+    await loadCatalog([store], 'prod', contextIn(stateDir), { isRecurring: true });
+    store.calls.length = 0;
+    await loadCatalog([store], 'prod', contextIn(stateDir), { isRecurring: true });
+    expect(gets(store.calls)).toBe(1);
+  });
+
   test('reads only the newest and the named manifest of a large store again, and sees their bit rot', async () => {
     const [stateDir, store] = [newDirectory(), memoryStore('local')];
     const manifests = seedMany([store], 120);
