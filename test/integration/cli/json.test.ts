@@ -57,8 +57,8 @@ beforeAll(async () => {
     },
   }));
   daemon = await startDaemon({
-    // The daemon's hourly backups must not hold the lock that the commands need.
-    clusters: { main: { endpoints: cluster.endpoints, coordinate: false } },
+    // The daemon must neither hold the lock that the commands need, nor clear the alarm that a test raises.
+    clusters: { main: { endpoints: cluster.endpoints, coordinate: false, maintenance: { enabled: false } } },
     stores: { disk: { type: 'local', path: join(directory, 'idle') } },
   });
 });

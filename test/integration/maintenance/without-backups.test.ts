@@ -66,13 +66,14 @@ async function cronJob(maintenance: object) {
 }
 
 test('a Job compacts by the revision times that an earlier Job left in etcd', async () => {
-  const run = await cronJob({ keep: '1s' });
+  // A Job that runs longer than `keep` would compact by its own observation.
+  const run = await cronJob({ keep: '8s' });
   const writer = cluster.writer({ perSecond: 5_000 });
   await until(async () => (await cluster.revision()) > 1_100n, 'too few revisions');
   await writer.stop();
   const seen = await cluster.revision();
   expect(await run()).toMatchObject({ code: 0, steps: [], rules: expect.arrayContaining(['no-time-known']) });
-  await sleep(1_000);
+  await sleep(8_000);
   expect(await run()).toMatchObject({ code: 0, actions: [{ action: 'compact', revision: String(seen) }] });
 });
 
