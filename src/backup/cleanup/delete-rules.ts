@@ -7,6 +7,7 @@ import { neededBackups } from '../../changes/retention.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
 import type { Store } from '../../store/types.ts';
+import { command } from '../../util/quote.ts';
 
 export interface DeletionRequest {
   /** An ID, its prefix, or `latest`. */
@@ -67,7 +68,7 @@ export function planDeletion(
 }
 
 function guardHint({ id, held }: Backup, { generations }: Catalog): string {
-  if (held !== undefined) return `to end the hold, run \`etcd-warden release ${id}\``;
+  if (held !== undefined) return `to end the hold, run \`${command('etcd-warden', 'release', id)}\``;
   const hint = '`prune` would keep it for the same reason';
   if (generations.length <= 1) return hint;
   return `${hint}. If it belongs to a different cluster, first back up the correct cluster with --accept-cluster, then run \`etcd-warden release\` for this backup`;
