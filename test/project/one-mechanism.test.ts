@@ -1,11 +1,8 @@
-import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { readSources } from './import-graph.ts';
 
-const SOURCE = join(import.meta.dirname, '../../src');
-const files = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'))
-  .map((path) => ({ path, text: readFileSync(join(SOURCE, path), 'utf8') }));
+const files = readSources(join(import.meta.dirname, '../../src'));
 
 /** A file that matches all `signs` has a copy of the helper. Each exception has its reason. */
 const MECHANISMS = [

@@ -182,11 +182,14 @@ export async function previewDisk(
     return { exitCode: 1, json: { outcome: 'previewed', ...candidatesJson(ranked) }, text: found?.doubts.join('; ') };
   const survivorArg = formatSurvivorArg(found, disk.dataDir);
   const ageMs = found.time === undefined ? 0 : Math.max(0, Date.now() - Date.parse(found.time));
+  const { waiting = 0 } = found;
+  const entries = plural(waiting, 'log entry', `${waiting} log entries`);
+  const unapplied = waiting === 0 ? '' : `, and has not applied the last ${entries}`;
   return {
     json: { outcome: 'previewed', ...candidatesJson(ranked), survivor: survivorArg },
     text: [
       `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
-      `Its raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${plural(found.waiting ?? 0, 'log entry', `${found.waiting} log entries`)}`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
+      `Its raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${unapplied}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
       labelled('note', found.doubts),
       '',
       'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',

@@ -26,7 +26,7 @@ export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> 
   showLoss(loss: LossAccount, newer: NewerData | undefined): void;
   /** Called after `showLoss`. Throws to refuse. */
   confirm(old: OldData, source: string): Promise<void>;
-  /** Whether `confirm` asks a person. */
+  /** Whether `confirm` prompts the operator. */
   readonly isPrompted: boolean;
 }
 

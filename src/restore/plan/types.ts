@@ -72,7 +72,7 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly source: PlanSource;
   /** False if the data is known to have no lease of another client. */
   readonly mayHaveLeases?: boolean;
-  /** The `quota-backend-bytes` of an etcd that was started by hand, and still runs. */
+  /** The `quota-backend-bytes` of an etcd that was started manually, and still runs. */
   readonly quota?: string | undefined;
   readonly tokenGiven: boolean;
   readonly minorReason: string;

@@ -18,7 +18,7 @@ export function contentOf(pod: PodFacts, run: PastPodRun): Content {
 
   const before = run.before[pod.name];
   if (before === undefined || before.isEmpty) return 'foreign';
-  // A restore by hand can have the old cluster ID, but then the old data is not in its place.
+  // A manual restore can have the old cluster ID, but then the old data is not in its place.
   const isOldDataAside = pod.moved.some((path) => !before.movedBefore.includes(path));
   if (isOldDataAside) return 'foreign';
   const oldIds = [before, ...run.rebuild.clusters].map(({ clusterId }) => clusterId);
