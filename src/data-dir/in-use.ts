@@ -7,6 +7,7 @@ import { readdirSync, readlinkSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runBinary } from '../util/run-binary.ts';
+import { orUndefined } from '../util/fallback.ts';
 import { formatDevice, isWithin, mountOf, readMounts } from './mounts.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
@@ -111,19 +112,11 @@ function readOpenFiles(pid: string): readonly OpenFile[] {
   try {
     return readdirSync(directory).flatMap((name) => {
       const link = join(directory, name);
-      const path = tryReadLink(link);
+      const path = orUndefined(() => readlinkSync(link));
       return path === undefined ? [] : [{ link, path }];
     });
   } catch {
     return []; // the process has exited or belongs to another user
-  }
-}
-
-function tryReadLink(path: string): string | undefined {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return undefined;
   }
 }
 

@@ -2,6 +2,7 @@
  * A claim announces that a recovery is about to start a successor. Stores may forbid deletion, so a withdrawal is a
  * further claim with a higher serial. Claims are not signed: one can only make a recovery refuse.
  */
+import { orUndefined } from '../util/fallback.ts';
 import { type Fields, hexId, integer, list, onlyTrue, optional, record, text, time } from './json-readers.ts';
 import { parseJson, serialize } from './manifest.ts';
 
@@ -41,11 +42,7 @@ export function encodeClaim(claim: Claim): Buffer {
 
 /** Returns undefined for anything but a claim. */
 export function decodeClaim(bytes: Uint8Array): Claim | undefined {
-  try {
-    return readClaim(parseJson(bytes), '');
-  } catch {
-    return undefined;
-  }
+  return orUndefined(() => readClaim(parseJson(bytes), ''));
 }
 
 /** Returns the claims that were not withdrawn. */

@@ -3,6 +3,7 @@
  * can learn more later. Copies are merged without clocks, because the two sides may disagree about the time.
  */
 import { WardenError } from '../errors.ts';
+import { orUndefined } from '../util/fallback.ts';
 import {
   decimal,
   hexId,
@@ -85,11 +86,8 @@ export function encodeSuccessions(records: readonly Succession[]): string {
 
 /** Any client can write to the key, so a value that is not a list of records counts as an empty one. */
 export function decodeSuccessions(bytes: Uint8Array): Succession[] {
-  try {
-    return list(readEmbeddedSuccession, MAX_RECORDS_IN_ETCD)(parseJson(bytes), '').filter((each) => each !== undefined);
-  } catch {
-    return [];
-  }
+  const records = orUndefined(() => list(readEmbeddedSuccession, MAX_RECORDS_IN_ETCD)(parseJson(bytes), '')) ?? [];
+  return records.filter((each) => each !== undefined);
 }
 
 /** Returns one record per succession, with everything that any copy of it knows, oldest first. */

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { orUndefined } from '../util/fallback.ts';
 import type { Json, JsonObject, Scalar } from './types.ts';
 
 /** The maximum nesting depth. Deeper objects do not come from Kubernetes, and would overflow the stack of any function that walks them. */
@@ -8,12 +9,8 @@ export const MAX_DEPTH = 300;
 export function parseJson(bytes: Buffer): Json | undefined {
   if (!isUtf8(bytes) || nestsTooDeep(bytes)) return undefined;
   const text = bytes.toString();
-  try {
-    // A reviver is slow, and few objects have such long numbers.
-    return JSON.parse(text, /\d{16}/.test(text) ? exactInteger : undefined) as Json;
-  } catch {
-    return undefined;
-  }
+  // A reviver is slow, and few objects have such long numbers.
+  return orUndefined(() => JSON.parse(text, /\d{16}/.test(text) ? exactInteger : undefined) as Json);
 }
 
 type ObjectIn<Value> = Exclude<Value, Scalar | readonly Json[] | undefined>;

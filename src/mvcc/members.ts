@@ -3,6 +3,7 @@
  * membership.Member as JSON, or `removed`. The JSON contains the ID as a 64-bit number, which JSON.parse would round.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
+import { orUndefined } from '../util/fallback.ts';
 import { notEtcd } from './errors.ts';
 
 export interface StoredMember {
@@ -34,12 +35,8 @@ export async function readStoredMembers(db: Bolt, signal?: AbortSignal): Promise
 
 function parseMember(id: bigint, text: string): StoredMember {
   const broken = (reason: string): Error => notEtcd(`the entry for member ${id.toString(16)} ${reason}`);
-  let fields: unknown;
-  try {
-    fields = JSON.parse(text, bigintReviver);
-  } catch {
-    throw broken('is not JSON');
-  }
+  const fields = orUndefined((): unknown => JSON.parse(text, bigintReviver));
+  if (fields === undefined) throw broken('is not JSON');
   if (typeof fields !== 'object' || fields === null || Array.isArray(fields)) throw broken('is not a JSON object');
   const member = fields as Readonly<Record<string, unknown>>;
 

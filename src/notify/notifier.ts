@@ -3,11 +3,12 @@
  * resolved. There is no queue: after a failure, the next notification contains the current problems. A receiver
  * therefore gets one notification at a time, a slow receiver does not delay the others, and memory stays bounded.
  */
-import type { Config, Receiver, Secret } from '../config/types.ts';
+import type { Config, Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import { backoffMs } from '../util/backoff.ts';
+import { orUndefined } from '../util/fallback.ts';
 import { ALERT_TTL_MS } from './payloads.ts';
 import type { send } from './send.ts';
 import type { Condition, Notice } from './types.ts';
@@ -69,7 +70,8 @@ export class Notifier {
     const before = this.#receivers;
     this.#receivers = new Map();
     for (const receiver of config.receivers) {
-      const [address, secret] = [tryReadSecret(receiver.url), tryReadSecret(receiver.secret)];
+      const address = orUndefined(() => receiver.url.read());
+      const secret = orUndefined(() => receiver.secret?.read());
       const known = before.get(receiver.kind);
       const state =
         known !== undefined && known.address === address
@@ -150,15 +152,6 @@ export class Notifier {
     } finally {
       state.busy = false;
     }
-  }
-}
-
-/** Returns undefined if there is no secret or it cannot be read now. Sending reports the read error. */
-function tryReadSecret(secret: Secret | undefined): string | undefined {
-  try {
-    return secret?.read();
-  } catch {
-    return undefined;
   }
 }
 

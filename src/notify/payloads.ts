@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto';
 import type { Receiver } from '../config/types.ts';
 import { stepJson, stepLine } from '../step.ts';
+import { tryParseJson } from '../util/fallback.ts';
 import type { OutgoingRequest } from './post.ts';
 import type { Notice } from './types.ts';
 
@@ -56,12 +57,9 @@ export function messageFor(
 /** Some receivers respond with status 200 and an error code. @returns the error, or undefined on success */
 export function rejection(kind: Receiver['kind'], response: string): string | undefined {
   if (kind !== 'dingtalk' && kind !== 'feishu' && kind !== 'wecom') return undefined;
-  let reply: Record<string, unknown>;
-  try {
-    reply = Object(JSON.parse(response)) as Record<string, unknown>;
-  } catch {
-    return 'the response is not JSON';
-  }
+  const parsed = tryParseJson(response);
+  if (parsed === undefined) return 'the response is not JSON';
+  const reply = Object(parsed) as Record<string, unknown>;
   const code = reply['errcode'] ?? reply['code'] ?? reply['StatusCode'];
   const detail = reply['errmsg'] ?? reply['msg'] ?? reply['StatusMessage'];
   return code !== undefined && Number(code) === 0 ? undefined : `code ${oneLine(String(code))}: ${oneLine(String(detail))}`.slice(0, 300);

@@ -11,6 +11,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { lstat, readdir, unlink } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
+import { orUndefined } from '../util/fallback.ts';
 import type { SweepOptions, SweepReport } from './types.ts';
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
@@ -125,9 +126,5 @@ export function readBootIdentity(read: (path: string) => string, bootedAtS: numb
 }
 
 function readPidNamespace(): string {
-  try {
-    return readlinkSync('/proc/self/ns/pid');
-  } catch {
-    return randomBytes(16).toString('hex');
-  }
+  return orUndefined(() => readlinkSync('/proc/self/ns/pid')) ?? randomBytes(16).toString('hex');
 }

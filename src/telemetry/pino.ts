@@ -2,6 +2,7 @@
 import { fstatSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { pino } from 'pino';
+import { tryParseJson } from '../util/fallback.ts';
 import { fieldsForLog, withErrorField } from './fields.ts';
 import type { Logger } from './logger.ts';
 
@@ -102,12 +103,8 @@ const COLORS = { trace: 'gray', debug: 'gray', info: 'cyan', warn: 'yellow', err
 
 /** Formats a line as `12:00:01 warn  the message  cluster=prod bytes=12`. */
 function textLine(json: string, options: { color: boolean; time: boolean }): string {
-  let line: Record<string, unknown>;
-  try {
-    line = JSON.parse(json) as Record<string, unknown>;
-  } catch {
-    return json;
-  }
+  const line = tryParseJson(json) as Record<string, unknown> | undefined;
+  if (line === undefined) return json;
   const { level, time, message, ...fields } = line;
   if (isErrorRedundant(fields)) delete fields['error'];
   const name = typeof level === 'string' ? level : 'info';

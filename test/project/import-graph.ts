@@ -52,6 +52,7 @@ const PLAIN_FILES = new Set([
   'util/backoff.ts',
   'util/units.ts',
   'util/values.ts',
+  'util/fallback.ts',
   'etcd/cluster/voters.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',

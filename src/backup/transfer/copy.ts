@@ -29,6 +29,7 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/spool-directory.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';
 
@@ -298,7 +299,8 @@ async function putManifest(manifest: Manifest, body: Buffer, to: Store, signal: 
     const present = await to.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
     if (present.equals(body)) return;
     // A truncated manifest says nothing, so nothing is lost with it. Of two complete ones, either may be right.
-    if (!isJson(present)) return replaceManifest(key, body, to, signal);
+    const isJson = tryParseJson(present.toString()) !== undefined;
+    if (!isJson) return replaceManifest(key, body, to, signal);
     throw new WardenError('verification-failed', `${to.name} has a different manifest under ${key}`, {
       hint: 'etcd-warden never overwrites objects: inspect that object, remove it manually, and rerun the copy',
       cause: error,
@@ -313,13 +315,4 @@ async function replaceManifest(key: string, body: Buffer, to: Store, signal: Abo
       hint: LOCKED_COPY_HINT,
     });
   await to.put(key, body, { signal });
-}
-
-function isJson(body: Buffer): boolean {
-  try {
-    JSON.parse(body.toString());
-    return true;
-  } catch {
-    return false;
-  }
 }

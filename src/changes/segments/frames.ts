@@ -4,6 +4,7 @@
  * built from them without conversion.
  */
 import { WardenError } from '../../errors.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 
 export interface SegmentHeader {
   readonly schema: number;
@@ -247,12 +248,8 @@ function decode(entry: Buffer, name: string): SegmentEntry | undefined {
 }
 
 function parseHeader(body: Buffer, name: string): SegmentHeader {
-  let value: unknown;
-  try {
-    value = JSON.parse(body.toString());
-  } catch {
-    throw damaged(name, 'the segment header is not valid JSON');
-  }
+  const value = tryParseJson(body.toString());
+  if (value === undefined) throw damaged(name, 'the segment header is not valid JSON');
   const { schema, tool, cluster, clusterId, lineage, first } = value as Partial<SegmentHeader>;
   const texts = [tool, cluster, clusterId, lineage, first];
   if (typeof schema !== 'number' || !texts.every((text) => typeof text === 'string'))

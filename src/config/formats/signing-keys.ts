@@ -1,6 +1,7 @@
 /** Parses ed25519 signing keys in the formats of openssl and ssh-keygen. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, rawPublicKey, SshFields } from '../../util/ssh-fields.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 /** The message says what was expected instead. It never contains any part of a private key. */
 export class UnusableKey extends Error {}
@@ -27,7 +28,7 @@ export function parsePrivateKey(text: string): KeyObject {
   const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
   if (label === 'OPENSSH PRIVATE KEY') return keyFromSeed(parseOpenssh(der));
   if (label !== 'PRIVATE KEY') throw new UnusableKey(`an ed25519 key, not ${label.replace(' PRIVATE KEY', '')}; ${KEYGEN_HINT}`);
-  const key = attempt(() => createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }));
+  const key = orUndefined(() => createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }));
   if (key === undefined) throw new UnusableKey(`a complete private key; ${KEYGEN_HINT}`);
   return requireEd25519(key);
 }
@@ -67,7 +68,7 @@ export function parsePublicKeys(text: string): string[] {
   const keys: string[] = [];
   const lines = text.replaceAll(/-----BEGIN PUBLIC KEY-----(.*?)-----END PUBLIC KEY-----/gs, (_, body: string) => {
     const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
-    const key = attempt(() => createPublicKey({ key: der, format: 'der', type: 'spki' }));
+    const key = orUndefined(() => createPublicKey({ key: der, format: 'der', type: 'spki' }));
     if (key === undefined) throw new UnusableKey('a complete public key in PEM format');
     keys.push(publicKeyLine(requireEd25519(key).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH)));
     return '\n';
@@ -93,13 +94,4 @@ function parseLine(line: string): string {
 function requireEd25519(key: KeyObject): KeyObject {
   if (key.asymmetricKeyType === 'ed25519') return key;
   throw new UnusableKey(`an ed25519 key, not ${key.asymmetricKeyType ?? 'another kind'}; ${KEYGEN_HINT}`);
-}
-
-/** OpenSSL errors give no cause that would help a user, so they are dropped. */
-function attempt<Value>(work: () => Value): Value | undefined {
-  try {
-    return work();
-  } catch {
-    return undefined;
-  }
 }

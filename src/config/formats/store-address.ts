@@ -1,5 +1,6 @@
 /** Parses a store address: a configured name, a directory, `s3://bucket/prefix` or `azure://container/prefix`. */
 import { resolve } from 'node:path';
+import { orUndefined } from '../../util/fallback.ts';
 
 export type StoreAddress =
   | { readonly kind: 'name'; readonly name: string }
@@ -129,12 +130,8 @@ function parseBlobAddress(url: URL): StoreAddress | BadAddress {
       'save the text after ? in a file, and add --azure-sas-token-file',
     );
   const [container = '', ...prefix] = url.pathname.slice(1).split('/');
-  let path: string;
-  try {
-    path = decodeURIComponent(prefix.join('/'));
-  } catch {
-    return bad('a URL in which % is encoded as %25');
-  }
+  const path = orUndefined(() => decodeURIComponent(prefix.join('/')));
+  if (path === undefined) return bad('a URL in which % is encoded as %25');
   return azureAddress(container, path, url.origin);
 }
 

@@ -6,6 +6,7 @@ import type { SIGNING_OPTIONS } from '../options/signing.ts';
 import type { Section } from './section.ts';
 import { parsePrivateKey, parsePublicKeys, UnusableKey } from '../formats/signing-keys.ts';
 import type { Values } from '../values.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 type Signing = Values<typeof SIGNING_OPTIONS>['signing'];
 
@@ -13,7 +14,7 @@ export function buildSigning(section: Section, { key, trusted: listed }: Signing
   const trusted = trustedKeys(section, listed);
   // A host that only restores may have the same configuration file, but not the key.
   if (section.context.uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
-    const own = attempt(() => publicLineOf(key.read()));
+    const own = orUndefined(() => publicLineOf(key.read()));
     if (own !== undefined && !trusted.includes(own))
       section.problem('signing.trusted', 'the public key of signing.key as well', {
         suggestion: `add '${own}', otherwise the backups of this host are not trusted`,
@@ -45,13 +46,4 @@ function trustedKeys(section: Section, listed: readonly string[] = []): readonly
 
 function publicLineOf(text: string): string {
   return publicKeyLine(createPublicKey(parsePrivateKey(text)).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH));
-}
-
-/** An unusable key has already been reported. */
-function attempt(work: () => string): string | undefined {
-  try {
-    return work();
-  } catch {
-    return undefined;
-  }
 }

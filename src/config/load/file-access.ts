@@ -1,6 +1,7 @@
 /** File access for loading the configuration. Tests replace it. */
 import { X509Certificate } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { orUndefined } from '../../util/fallback.ts';
 
 export interface FileAccess {
   /** @throws the node:fs error */
@@ -41,12 +42,9 @@ export const realFiles: FileAccess = {
     return toUtf8(readSmallFile(path, 'a configuration or a secret')).toString();
   },
   stat(path) {
-    try {
-      const stat = statSync(path);
-      return { kind: stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
-    } catch {
-      return undefined;
-    }
+    const stat = orUndefined(() => statSync(path));
+    if (stat === undefined) return undefined;
+    return { kind: stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
   },
 };
 

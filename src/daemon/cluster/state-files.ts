@@ -7,6 +7,7 @@ import { asError } from '../../errors.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
 
 export interface StateFile<State> {
@@ -59,20 +60,12 @@ export function stateFile<State>(path: string, cluster: string, { empty, encode,
         const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
         return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
       }
-      const value = text.length > MAX_FILE_LENGTH ? undefined : parse(text);
+      const value = text.length > MAX_FILE_LENGTH ? undefined : tryParseJson(text);
       const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
       return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
     },
     write: (state) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(state) })}\n`, { synced: true }),
   };
-}
-
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 function isDrillHistory(value: unknown): value is DrillSummary {

@@ -1,5 +1,6 @@
 /** Small jobs reuse the process of an earlier job, because starting a process costs more time and memory than their work. */
 import { readFileSync } from 'node:fs';
+import { orUndefined } from '../../util/fallback.ts';
 import { type HostedJobOptions, type OpenProcess, SharedProcess } from './shared-process.ts';
 
 /** The jobs of one cluster follow each other within seconds. */
@@ -60,10 +61,7 @@ export class WorkerPool {
 
 /** Returns the anonymous RSS, which excludes the pages of the binary, or 0 if the system does not report it. */
 function readAnonymousRss(pid: number | undefined): number {
-  try {
-    const kib = /^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
-    return Number(kib ?? 0) * 1024;
-  } catch {
-    return 0;
-  }
+  const status = orUndefined(() => readFileSync(`/proc/${pid}/status`, 'latin1')) ?? '';
+  const kib = /^RssAnon:\s+(\d+)/m.exec(status)?.[1];
+  return Number(kib ?? 0) * 1024;
 }

@@ -10,6 +10,7 @@ import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import { integer, list, oneOf, record, text } from '../../format/json-readers.ts';
 import type { Condition } from '../../notify/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 /** It has no text, because messages name paths and addresses that etcd's other users need not see. */
 export interface SentNotice {
@@ -71,9 +72,5 @@ export async function updateSentNotices(
 }
 
 function decode(value: Buffer): readonly SentNotice[] {
-  try {
-    return readNotices(JSON.parse(value.toString()), '');
-  } catch {
-    return [];
-  }
+  return orUndefined(() => readNotices(JSON.parse(value.toString()), '')) ?? [];
 }

@@ -10,6 +10,7 @@ import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts
 import { abortAfter } from '../../util/timeouts.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { CheckContext } from '../types.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import type { Contents } from './types.ts';
 
 const MAX_SHOWN_PREFIXES = 4;
@@ -86,9 +87,5 @@ const readShape = record<Contents>({
 
 /** The cached result may have been written by a different etcd-warden version. */
 function parseCached(value: unknown): Contents | undefined {
-  try {
-    return readShape(value, '');
-  } catch {
-    return undefined;
-  }
+  return orUndefined(() => readShape(value, ''));
 }

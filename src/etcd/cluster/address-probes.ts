@@ -11,6 +11,7 @@ import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
 import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
+import { orUndefined, tryParseJson } from '../../util/fallback.ts';
 import { probePort } from './port-state.ts';
 
 export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
@@ -121,12 +122,8 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
 
 /** Members are identified by URL, because JSON.parse would round their IDs. */
 function parseMemberUrls(body: string): MemberUrls {
-  let list: unknown;
-  try {
-    list = JSON.parse(body);
-  } catch {
-    return { started: [], clientUrls: [] };
-  }
+  const list = tryParseJson(body);
+  if (list === undefined) return { started: [], clientUrls: [] };
   const strings = (value: unknown): string[] => (Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []);
   const members = (Array.isArray(list) ? list : []).map((member: unknown) => {
     const { name, peerURLs, clientURLs, isLearner } = Object(member) as Readonly<Record<string, unknown>>;
@@ -156,11 +153,8 @@ function startedVoters(members: readonly (ListedVoter & { readonly learner: bool
 async function loadClientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
   if (tls === undefined) return {};
   const { TlsMaterial } = await import('../transport/tls.ts');
-  try {
-    return { secureContext: new TlsMaterial(tls).context() };
-  } catch {
-    return {}; // the files may have been lost together with the cluster
-  }
+  // The files may have been lost together with the cluster.
+  return orUndefined(() => ({ secureContext: new TlsMaterial(tls).context() })) ?? {};
 }
 
 function reasonOf(error: Error, timeoutMs: number): string {

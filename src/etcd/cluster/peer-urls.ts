@@ -4,6 +4,7 @@
  */
 import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../transport/endpoint.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 /**
  * @param text comma-separated URLs
@@ -42,9 +43,5 @@ export function areLocal(peerUrls: readonly string[]): boolean {
 
 function isLocal(url: string): boolean {
   if (/^unixs?:/i.test(url)) return true;
-  try {
-    return isLoopback(parseEndpoint(url, false));
-  } catch {
-    return false;
-  }
+  return orUndefined(() => isLoopback(parseEndpoint(url, false))) ?? false;
 }

@@ -21,6 +21,7 @@ import { hasLeader, isVoter, leaderOf, onlyLearnersNote } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
 import { abortAfter, isTimeUp, withTimeout } from '../../util/timeouts.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { detectDivergence } from './divergence-probe.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -391,13 +392,8 @@ class ClusterProbe {
 
   /** Several members may advertise the same address, such as localhost. */
   #addressesOf({ clientUrls }: ListedMember): string[] {
-    return clientUrls.flatMap((url) => {
-      try {
-        return this.#credentials.parse(url).url;
-      } catch {
-        return []; // #dialable reports it
-      }
-    });
+    // #dialable reports invalid URLs.
+    return clientUrls.flatMap((url) => orUndefined(() => this.#credentials.parse(url).url) ?? []);
   }
 
   async #findMembers(

@@ -1,4 +1,5 @@
 /** Parses values in log lines, which may be truncated anywhere. */
+import { orUndefined } from '../../util/fallback.ts';
 
 /**
  * Returns the value of the first JSON field with this name. A list or number is returned as text, and an object
@@ -32,11 +33,7 @@ function jsonString(text: string, from: number): string {
   while (end > from && isEscaped(text, end)) end = text.indexOf('"', end + 1);
   const inner = utf8(end === -1 ? text.slice(from).replace(/\\(?:u[\da-f]{0,3})?$/i, '') : text.slice(from, end));
   if (!inner.includes('\\')) return inner;
-  try {
-    return JSON.parse(`"${inner}"`) as string;
-  } catch {
-    return inner;
-  }
+  return orUndefined(() => JSON.parse(`"${inner}"`) as string) ?? inner;
 }
 
 /** The file is read as latin1, one character per byte. Text that is already decoded is returned unchanged. */

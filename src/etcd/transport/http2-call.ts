@@ -5,6 +5,7 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import { status as Code } from '@grpc/grpc-js';
 import { asError } from '../../errors.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { ContentSocket } from './content-socket.ts';
 import { type Endpoint, hostAndPort } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
@@ -182,11 +183,7 @@ function outcome(trailers: IncomingHttpHeaders | undefined, request: ClientHttp2
 }
 
 function decode(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return orUndefined(() => decodeURIComponent(text)) ?? text;
 }
 
 /** No ping response can arrive while the socket is held, so the timeout is extended. */

@@ -1,4 +1,5 @@
 /** Indents JSON. Operates on the text, to preserve numbers beyond 2^53 and the order of fields. */
+import { tryParseJson } from '../../util/fallback.ts';
 
 /** In deeper documents, lines would be mostly indentation. */
 const MAX_DEPTH = 100;
@@ -8,11 +9,7 @@ const INDENT = '  ';
 export function parseJson(text: string): unknown {
   const first = /^\s*([{[])/u.exec(text);
   if (first === null) return undefined;
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(text);
 }
 
 /** @param text valid JSON. @returns undefined for a document deeper than {@link MAX_DEPTH} */

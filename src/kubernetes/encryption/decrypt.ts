@@ -4,6 +4,7 @@
  */
 import { createDecipheriv } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
+import { orUndefined } from '../../util/fallback.ts';
 import type { Provider } from './configuration.ts';
 
 const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16, 24, 16];
@@ -27,12 +28,8 @@ export function prefixOf(provider: Exclude<Provider, { kind: 'identity' }>): str
  * @returns undefined unless the value is an API server object that was encrypted with this provider's key
  */
 export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffer, sealed: Buffer): Buffer | undefined {
-  let plain: Buffer;
-  try {
-    plain = OPEN[provider.kind](provider.key, sealed, key);
-  } catch {
-    return undefined;
-  }
+  const plain = orUndefined(() => OPEN[provider.kind](provider.key, sealed, key));
+  if (plain === undefined) return undefined;
   // With aescbc, a wrong key yields valid padding once in 256 attempts.
   return isObject(plain) ? plain : undefined;
 }

@@ -1,18 +1,14 @@
 /** Checks certificates as etcd and its clients do. Pure. */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
+import { orUndefined } from '../../util/fallback.ts';
 
 /** The object identifier of the extended key usage `clientAuth` (RFC 5280). */
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 export function certificatesIn(pem: string): X509Certificate[] {
-  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).flatMap((block) => {
-    try {
-      return [new X509Certificate(block)];
-    } catch {
-      return [];
-    }
-  });
+  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  return blocks.flatMap((block) => orUndefined(() => new X509Certificate(block)) ?? []);
 }
 
 /** @param host an IPv6 address has no brackets */

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 import { assignmentOf, findEtcdCommand } from './command-line.ts';
 import { listNames, readText, viewThrough } from './files.ts';
 import { readLaunch } from './launch.ts';
@@ -39,10 +40,6 @@ async function readContainer(id: string, container: JsonObject, root: string): P
 }
 
 function objectIn(text: string | undefined): JsonObject {
-  try {
-    const found = JSON.parse(text ?? '') as JsonObject;
-    return isObject(found) ? found : {};
-  } catch {
-    return {};
-  }
+  const found = tryParseJson(text ?? '') as JsonObject | undefined;
+  return isObject(found) ? found : {};
 }

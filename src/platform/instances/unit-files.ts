@@ -4,6 +4,7 @@ import { readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
 import type { SettingsFile } from '../settings.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { listNames, MAX_FILE_BYTES, readText } from './files.ts';
 import { argvOf, serviceDirectives, splitWords, withoutComments, withSpecifiers } from './unit-syntax.ts';
 
@@ -62,11 +63,7 @@ export async function listCandidateUnits(root: string, word = 'etcd'): Promise<s
 
 /** A host has hundreds of small unit files on its root disk, so a trip through the thread pool would cost more than each read. */
 function listSync(directory: string): string[] {
-  try {
-    return readdirSync(directory);
-  } catch {
-    return [];
-  }
+  return orUndefined(() => readdirSync(directory)) ?? [];
 }
 
 function mentions(path: string, word: string): boolean {

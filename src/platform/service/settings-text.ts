@@ -2,6 +2,7 @@
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAMLMap, type YAMLSeq } from 'yaml';
 import { refused, type WardenError } from '../../errors.ts';
 import { configFileOf, SECTION_PREFIXES, type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
 
 export interface SettingChange {
@@ -102,7 +103,8 @@ export function withConfigValue(text: string, { flag, value }: SettingChange): s
   const map = location.section === undefined ? root : ensureSection(root, location.section);
   const typed = value === undefined ? undefined : document.createNode(configValueOf(flag, value));
   setEntry(map, location.key, typed);
-  return isJson(text) ? `${JSON.stringify(document.toJS(), undefined, 2)}\n` : document.toString(YAML_OUTPUT);
+  const isJson = tryParseJson(text) !== undefined;
+  return isJson ? `${JSON.stringify(document.toJS(), undefined, 2)}\n` : document.toString(YAML_OUTPUT);
 }
 
 /** etcd matches keys in any case. */
@@ -129,15 +131,6 @@ function setEntry(map: YAMLMap, name: string, value: Node | undefined): void {
   if (kept === undefined) return map.set(name, value);
   if (isScalar(kept.value)) Object.assign(value, { comment: kept.value.comment, anchor: kept.value.anchor });
   kept.value = value;
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Edits the etcd container of a pod. The setting becomes a flag, because etcd rejects one that is also a variable. */

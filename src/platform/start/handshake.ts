@@ -11,6 +11,7 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { isSet, valueOf } from '../settings.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 type Tls = NonNullable<ClusterAccess['tls']>;
 
@@ -76,9 +77,5 @@ function describe(code: string, ca: string): string {
 async function createStandIn({ tlsFiles = {} }: Launch): Promise<Server | undefined> {
   const [cert, key, ca] = await Promise.all(['cert-file', 'key-file', 'trusted-ca-file'].map((flag) => readText(tlsFiles[flag] ?? '')));
   if (cert === undefined || key === undefined) return undefined;
-  try {
-    return createServer({ ...ALLOW_PARTIAL_CHAIN, cert, key, ca, requestCert: true, rejectUnauthorized: false });
-  } catch {
-    return undefined;
-  }
+  return orUndefined(() => createServer({ ...ALLOW_PARTIAL_CHAIN, cert, key, ca, requestCert: true, rejectUnauthorized: false }));
 }

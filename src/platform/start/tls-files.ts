@@ -5,6 +5,7 @@ import { certificatesIn, isForClients, isIssuedBy, isNamed } from '../instances/
 import { isMissing, readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { valueOf } from '../settings.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { usesTls } from './obstacles.ts';
 import { isDenied } from './tools.ts';
 import type { Account, TlsFileFacts } from './types.ts';
@@ -48,9 +49,5 @@ export async function readTlsFile(flag: string, path: string, launch?: Launch): 
 }
 
 function keyIn(text: string): KeyObject | undefined {
-  try {
-    return createPrivateKey(text);
-  } catch {
-    return undefined;
-  }
+  return orUndefined(() => createPrivateKey(text));
 }

@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { parseDocument, stringify } from 'yaml';
 import { exists, readText } from '../../platform/instances/files.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { KUBERNETES_DIRECTORY, readKubeconfig } from './client.ts';
 import type { PlannedFile } from './install.ts';
 import { KUBELET_DIRECTORY } from './kubeadm.ts';
@@ -20,11 +21,7 @@ const NEW_CERTIFICATE = `${KUBELET_DIRECTORY}/pki/kubelet-client-recovered.pem`;
 export async function readNodeName(root: string): Promise<string | undefined> {
   const pem = (await readKubeconfig(KUBELET_KUBECONFIG, root))?.cert;
   if (pem === undefined || !(await exists(join(root, KUBELET_CONFIG)))) return undefined;
-  try {
-    return /^CN=system:node:(.+)$/m.exec(new X509Certificate(pem).subject)?.[1];
-  } catch {
-    return undefined;
-  }
+  return orUndefined(() => /^CN=system:node:(.+)$/m.exec(new X509Certificate(pem).subject)?.[1]);
 }
 
 /** Returns the settings that name an old address, corrected. */

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { WardenError } from '../../errors.ts';
 import { refuseControlCharacters } from '../build/control-characters.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import type { DataSource } from './types.ts';
 
 const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'uncommitted', 'time'] as const;
@@ -50,9 +51,5 @@ function encoded(text: string): string {
 }
 
 function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return orUndefined(() => decodeURIComponent(text)) ?? text;
 }

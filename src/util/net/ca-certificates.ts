@@ -1,6 +1,7 @@
 /** The CA certificates that outgoing TLS connections trust. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { orUndefined } from '../fallback.ts';
 
 /** The CA bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
 const CA_BUNDLES = [
@@ -49,18 +50,11 @@ function readCaDirectories({ SSL_CERT_DIR: directories = '' }: NodeJS.ProcessEnv
 }
 
 function listDirectory(directory: string): readonly string[] {
-  try {
-    return readdirSync(directory);
-  } catch {
-    return [];
-  }
+  return orUndefined(() => readdirSync(directory)) ?? [];
 }
 
 /** Returns an empty list if the file cannot be read. */
 export function readPemCertificates(path: string): readonly string[] {
-  try {
-    return readFileSync(path, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  } catch {
-    return [];
-  }
+  const text = orUndefined(() => readFileSync(path, 'latin1'));
+  return text?.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
 }
