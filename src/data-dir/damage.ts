@@ -4,6 +4,7 @@ import { basename, join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { readHead, releaseOf } from '../mvcc/head.ts';
+import { ignoreErrno } from '../util/errno.ts';
 import { readFileHead } from './files.ts';
 import { ENTRY, identityIn, numbersIn, readLogFile, SNAPSHOT, WAL_HEAD_BYTES } from './wal.ts';
 
@@ -40,10 +41,7 @@ async function checkWalHead(wal: readonly string[]): Promise<Damage[]> {
 }
 
 async function checkDatabaseHead(database: string): Promise<Damage[]> {
-  const head = await readFileHead(database, 2 * 4096).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  const head = await readFileHead(database, 2 * 4096).catch(ignoreErrno('ENOENT'));
   if (head === undefined) return [{ code: 'database-damaged', message: `${database} is missing` }];
   const isBolt = META_MAGIC_OFFSETS.some((at) => head.length >= at + 4 && head.readUInt32LE(at) === BOLT_MAGIC);
   return isBolt ? [] : [{ code: 'database-damaged', message: `${database} is not a bbolt database` }];

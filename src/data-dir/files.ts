@@ -4,19 +4,15 @@ import { dirname } from 'node:path';
 import { asError } from '../errors.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
+import { ignoreErrno, isErrno } from '../util/errno.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 
 /** The hint for a missing permission to set the SELinux label of the replaced file. */
 export const LABEL_HINT = 'nothing was moved or changed; run the command as root in an SELinux domain that may relabel files';
 
 export async function exists(path: string): Promise<boolean> {
-  return stat(path).then(
-    () => true,
-    (error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return false;
-      throw error;
-    },
-  );
+  const stats = await stat(path).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
+  return stats !== undefined;
 }
 
 /** Finds an unused name. A dangling symlink also occupies a name. */
@@ -71,7 +67,7 @@ export async function moveFile(from: string, to: string): Promise<void> {
   try {
     await rename(from, to);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
+    if (!isErrno(error, 'EXDEV')) throw error;
     await writeAtomically(to, (temporary) => copyFile(from, temporary).then(() => copyPermissions(from, temporary)));
     await rm(from);
   }

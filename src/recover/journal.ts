@@ -13,6 +13,7 @@ import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
 import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
+import { isErrno } from '../util/errno.ts';
 import { othersOf } from './decide/members.ts';
 import { WAITING_STEP } from './decide/progress.ts';
 import type { PastJoin, PastRebuild, RunProgress } from './decide/types.ts';
@@ -103,7 +104,7 @@ export async function readJournal(owner: Owner): Promise<SavedJournal | undefine
   try {
     journal = JSON.parse(await readFile(path, 'utf8')) as typeof journal;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    if (isErrno(error, 'ENOENT')) return undefined;
     throw new WardenError('disk-failed', `cannot read the record of an earlier recovery, ${path}: ${asError(error).message}`, {
       hint: 'if no recovery is in progress on this host, move that file away',
       cause: error,

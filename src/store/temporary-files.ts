@@ -12,6 +12,7 @@ import { lstat, readdir, unlink } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
 import { orUndefined } from '../util/fallback.ts';
+import { ignoreErrno } from '../util/errno.ts';
 import type { SweepOptions, SweepReport } from './types.ts';
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
@@ -73,12 +74,8 @@ export async function readTemporaryBytes(directory: string): Promise<number> {
 }
 
 async function listNames(directory: string): Promise<string[]> {
-  try {
-    return (await readdir(directory)).sort();
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw error;
-  }
+  const names = await readdir(directory).catch(ignoreErrno('ENOENT'));
+  return names?.sort() ?? [];
 }
 
 /** Returns undefined if the process does not exist or is a zombie. */

@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { constants, createZstdCompress, createZstdDecompress, zstdDecompress, type ZstdCompress, type ZstdDecompress } from 'node:zlib';
 import { asError, WardenError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
+import { isErrno } from '../../util/errno.ts';
 import { parseFrameHeader } from './frame-header.ts';
 
 /**
@@ -107,7 +108,7 @@ export async function decodeFrame(stored: Buffer, label: string): Promise<Buffer
     // With one byte more than the frame needs, Node allocates no second buffer.
     chunkSize: Math.max(64, Math.min(limit, FRAME_LENGTH) + 1),
   }).catch((error: unknown) => {
-    const unlimited = contentLength === undefined && (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
+    const unlimited = contentLength === undefined && isErrno(error, 'ERR_BUFFER_TOO_LARGE');
     throw unlimited ? tooLarge(label) : damaged(label, asError(error).message, error);
   });
   // Node versions without the fix of nodejs/node#64592 report no error for a truncated frame.

@@ -9,6 +9,7 @@ import { diskError } from '../../archive/disk-errors.ts';
 import type { TarEntry } from '../../archive/tar.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { succeeds } from '../../util/waiting.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 import { READ_LIMITS } from './read.ts';
 
 export type FileEntry = TarEntry & { readonly content: Buffer };
@@ -78,7 +79,7 @@ export async function unpackFiles(
         done.links += 1;
         // Create symlinks last, so that no entry can be written through one.
         links.push(async () => {
-          if (force) await unlink(path).catch(ignoreMissing);
+          if (force) await unlink(path).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
           await symlink(entry.target ?? '', path);
           await setOwner(path, entry);
           await lutimes(path, secondsOf(entry), secondsOf(entry));
@@ -135,7 +136,7 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
 /** With `force`, the old file stays until the new one is complete. */
 async function writeFile(path: string, entry: FileEntry, force: boolean, complete: ApplyAttributes): Promise<void> {
   const part = force ? `${path}.part` : path;
-  if (force) await unlink(part).catch(ignoreMissing);
+  if (force) await unlink(part).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
   const handle = await open(part, constants.O_CREAT | constants.O_EXCL | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600);
   try {
     await handle.writeFile(entry.content);
@@ -177,13 +178,9 @@ function secondsOf({ modifiedNs }: TarEntry): number {
 }
 
 async function readEntryType(path: string): Promise<TarEntry['type'] | undefined> {
-  const stats = await lstat(path).catch(ignoreMissing);
+  const stats = await lstat(path).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
   if (stats === undefined) return undefined;
   return stats.isDirectory() ? 'folder' : stats.isSymbolicLink() ? 'link' : 'file';
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
 }
 
 async function guard<T>(operation: string, path: string, act: () => Promise<T>): Promise<T> {

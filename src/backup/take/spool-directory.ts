@@ -7,6 +7,7 @@ import { readFreeBytes } from '../../store/local/free-space.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { requireHeadroom } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
+import { isErrno } from '../../util/errno.ts';
 
 /**
  * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
@@ -32,7 +33,7 @@ export async function prepareSpoolDirectory(stores: readonly Store[], stateDir: 
 }
 
 function ignoreExisting(error: unknown): void {
-  if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+  if (!isErrno(error, 'EEXIST')) throw error;
 }
 
 /**

@@ -18,6 +18,7 @@ import { unresolvedLeases } from './leases.ts';
 import { keepPlainCopy } from '../join/plaintext-copies.ts';
 import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
 import { SegmentWriter } from '../segments/signature.ts';
+import { isErrno } from '../../util/errno.ts';
 
 export interface UploadOptions {
   readonly cluster: string;
@@ -215,7 +216,7 @@ export class Uploads {
       } catch (thrown) {
         if (signal.aborted) return;
         const error = asError(thrown);
-        if ((error as NodeJS.ErrnoException).code === 'ENOENT') {
+        if (isErrno(error, 'ENOENT')) {
           // The previous process was still shutting down, and has uploaded the segment to all stores.
           this.#remove(name);
           continue;

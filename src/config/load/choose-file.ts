@@ -4,6 +4,7 @@ import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
 import type { Environment, Flags } from './given-values.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
+import { isErrno } from '../../util/errno.ts';
 import type { ConfigProblem } from './problems.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 
@@ -40,7 +41,7 @@ export function chooseFile(
       origin,
       value: JSON.stringify(path),
       expected: 'a readable configuration file',
-      suggestion: isDenied(error)
+      suggestion: isErrno(error, 'EACCES', 'EPERM')
         ? `${readFailure(error)}; run ${command('chmod', '0644', path)}, and keep secrets in separate files or credentials`
         : readFailure(error),
     });
@@ -53,10 +54,4 @@ function namedFile(flags: Flags, env: Environment): { path: string; origin: Orig
   const name = envNameOfFlag('config');
   const variable = env[name];
   return variable === undefined || variable === '' ? undefined : { path: variable, origin: { kind: 'environment', name } };
-}
-
-/** Often only root can read the file, but the service runs as another user. */
-function isDenied(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
-  return code === 'EACCES' || code === 'EPERM';
 }

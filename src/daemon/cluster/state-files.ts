@@ -8,6 +8,7 @@ import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
 import { tryParseJson } from '../../util/fallback.ts';
+import { isErrno } from '../../util/errno.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
 
 export interface StateFile<State> {
@@ -57,7 +58,7 @@ export function stateFile<State>(path: string, cluster: string, { empty, encode,
       try {
         text = await readSmallFile(path);
       } catch (error) {
-        const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+        const isMissing = isErrno(error, 'ENOENT');
         return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
       }
       const value = text.length > MAX_FILE_LENGTH ? undefined : tryParseJson(text);

@@ -23,6 +23,7 @@ import { runTool } from '../../platform/start/tools.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
+import { isErrno } from '../../util/errno.ts';
 import { isHttp, votersInSettings } from './addresses.ts';
 import { type PeerOptions, probeHttp, probeOthers } from './peers.ts';
 import { findHold } from './recoveries.ts';
@@ -147,7 +148,7 @@ async function readDisk(paths: DataPaths, database: Promise<DatabaseFacts | unde
   const changed = () => stat(member).then(({ ctimeMs }) => ctimeMs, asError);
   const changedMs = await withDiskTimeout(member, changed, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
   if (changedMs === undefined) return 'hangs';
-  if (changedMs instanceof Error && (changedMs as NodeJS.ErrnoException).code !== 'ENOENT') throw changedMs;
+  if (changedMs instanceof Error && !isErrno(changedMs, 'ENOENT')) throw changedMs;
   const [data, lock] = await Promise.all([inspectDataDir(paths, signal), findLockHolder([join(member, 'snap'), walDirectoryOf(paths)])]);
   return { ...data, lock, changedMs: changedMs instanceof Error ? 0 : changedMs, release: (await database)?.release };
 }

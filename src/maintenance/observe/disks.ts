@@ -7,6 +7,7 @@ import { readWalIdentity } from '../../data-dir/data-dir.ts';
 import { type DiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
 import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { fetchVolumes } from '../../platform/sidecar/volume.ts';
+import { isErrno } from '../../util/errno.ts';
 import { findLocalMembers } from './local-members.ts';
 
 /** The chart's DaemonSet mounts the data directory of its node here. */
@@ -56,6 +57,6 @@ async function findOwner(dataDir: string, { clusterId, members }: ClusterView): 
     if (identity.kind !== 'known' || identity.clusterId !== clusterId) return undefined;
     return members.find(({ id }) => id === identity.memberId)?.id ?? onlyLocal;
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EACCES' ? onlyLocal : undefined;
+    return isErrno(error, 'EACCES') ? onlyLocal : undefined;
   }
 }

@@ -14,6 +14,7 @@ import { replaceSmallFile } from '../../store/local/small-file.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { MaintenanceHistory } from '../planner/types.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
 import { merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
 
@@ -171,10 +172,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
 
 /** Reads one byte more than the maximum record size. @returns undefined if there is no file */
 async function readRecordFile(path: string): Promise<string | undefined> {
-  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  const file = await open(path).catch(ignoreErrno('ENOENT'));
   if (file === undefined) return undefined;
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_RECORD_BYTES + 1), 0, MAX_RECORD_BYTES + 1, 0);

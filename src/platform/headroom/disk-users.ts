@@ -4,11 +4,11 @@ import { dirname, join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
-import { isErrno } from '../../store/local/errors.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { listRunningInstances } from '../instances/list.ts';
 import { VOLUME_PATH } from '../sidecar/pod.ts';
+import { isErrno } from '../../util/errno.ts';
 import type { DiskUsers } from './size.ts';
 
 const DETECTION_TIMEOUT_MS = 10_000;

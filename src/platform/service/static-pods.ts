@@ -19,6 +19,7 @@ import type { Launch } from '../instances/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
 import { heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { isErrno } from '../../util/errno.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
 import { runCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
@@ -139,7 +140,7 @@ function sendSignal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    if (!isErrno(error, 'ESRCH')) throw error;
   }
 }
 

@@ -7,6 +7,7 @@ import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
 import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 
 /** The response of `GET /volume`. */
 export interface VolumeReport {
@@ -50,12 +51,8 @@ export async function readVolume({ name: pod, kind, dataDir }: SidecarPod): Prom
 }
 
 async function readLines(path: string): Promise<string[] | undefined> {
-  try {
-    return (await readFile(path, 'utf8')).split('\n').filter((line) => line !== '');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = await readFile(path, 'utf8').catch(ignoreErrno('ENOENT'));
+  return text?.split('\n').filter((line) => line !== '');
 }
 
 /**

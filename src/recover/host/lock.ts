@@ -10,7 +10,7 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { isListening, JOURNAL_DIRECTORY } from '../../platform/recovery-journal.ts';
-import { isErrno } from '../../store/local/errors.ts';
+import { isErrno } from '../../util/errno.ts';
 import type { LocalMember } from './types.ts';
 
 /** @throws WardenError `locked` */

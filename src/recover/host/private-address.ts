@@ -9,6 +9,7 @@ import { accessAt, type MemberAccess, type RecoverContext } from '../context.ts'
 import { type Journal, saveJournal } from '../journal.ts';
 import { reloadUnits, serviceOf } from './service.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 import type { LocalMember } from './types.ts';
 
 /** The second serves the same API over HTTP, if it is set. */
@@ -75,8 +76,5 @@ export function withLinesOf(before: string, temporary: string, now: string): str
 }
 
 function readIfThere(path: string): Promise<string | undefined> {
-  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-    return undefined;
-  });
+  return readFile(path, 'utf8').catch(ignoreErrno('ENOENT'));
 }

@@ -9,6 +9,7 @@ import { diskError } from '../../archive/disk-errors.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 import type { ExportSink } from './backup.ts';
 
 export interface ExportFile extends ExportSink {
@@ -80,9 +81,7 @@ export async function createExportFile(
 /** Replaces the file that a killed export left behind. Does not follow a symlink with this name. */
 async function create(part: string): Promise<FileHandle> {
   try {
-    await unlink(part).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ENOENT') throw error;
-    });
+    await unlink(part).catch(ignoreErrno('ENOENT'));
     return await open(part, constants.O_CREAT | constants.O_EXCL | constants.O_WRONLY, 0o600);
   } catch (error) {
     throw await diskError(error, 'create', part, 0);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import { isErrno } from './errors.ts';
+import { ignoreErrno, isErrno } from '../../util/errno.ts';
 
 /**
  * Creates the directories for an object and assigns them to the owner of the store. The root must already exist,
@@ -71,10 +71,7 @@ export async function syncDirectory(directory: string): Promise<boolean> {
 
 /** Accepts only a directory or a missing path. */
 export async function refuseLink(directory: string): Promise<void> {
-  const found = await lstat(directory).catch((error: unknown) => {
-    if (isErrno(error, 'ENOENT')) return undefined;
-    throw error;
-  });
+  const found = await lstat(directory).catch(ignoreErrno('ENOENT'));
   if (found === undefined || found.isDirectory()) return;
   const what = found.isSymbolicLink()
     ? 'is a symbolic link; a store does not follow symbolic links below its own directory'

@@ -2,6 +2,7 @@
 import { dirname } from 'node:path';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { StoreFull } from '../store-full.ts';
+import { isErrno } from '../../util/errno.ts';
 import { readFreeBytes } from './free-space.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
@@ -24,11 +25,6 @@ const MIN_FREE_BYTES = 2 ** 20;
 /** Also true for an exceeded quota. */
 export function isFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT', 'EFBIG'].some((code) => isErrno(error, code));
-}
-
-/** @param code for example `ENOENT` */
-export function isErrno(error: unknown, code: string): boolean {
-  return (error as NodeJS.ErrnoException | undefined)?.code === code;
 }
 
 /**

@@ -3,7 +3,7 @@ import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { compareKeys, TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { ObjectInfo } from '../types.ts';
-import { isErrno } from './errors.ts';
+import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import type { FileStat } from './stat-thread.ts';
 import { CLUSTER_TEMPORARY_DIRECTORY } from './temporary-directory.ts';
 
@@ -86,12 +86,7 @@ export async function statObject(path: string, key: string): Promise<ObjectInfo 
 }
 
 async function statEntry(path: string): Promise<Stats | undefined> {
-  try {
-    return await lstat(path);
-  } catch (error) {
-    if (isErrno(error, 'ENOENT') || isErrno(error, 'ENOTDIR')) return undefined;
-    throw error;
-  }
+  return lstat(path).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
 }
 
 /** Lists the names that may be in the window, in the order of their keys. Reading their types too would triple the memory. */

@@ -9,7 +9,7 @@ import { link, lstat, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { exists } from '../object-errors.ts';
-import { isErrno } from './errors.ts';
+import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';
 
 const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
@@ -33,10 +33,8 @@ export async function publish(root: string, temporary: string, key: string): Pro
   crashPoint('before-dir-fsync');
   await syncDirectory(dirname(target));
   crashPoint('after-dir-fsync');
-  await unlink(temporary).catch((error: unknown) => {
-    // After a rename, the temporary name is already gone.
-    if (!isErrno(error, 'ENOENT')) throw error;
-  });
+  // After a rename, the temporary name is already gone.
+  await unlink(temporary).catch(ignoreErrno('ENOENT'));
 }
 
 async function linkOrRename(root: string, temporary: string, target: string, key: string): Promise<void> {

@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { missing, tooShort } from '../object-errors.ts';
 import type { Range } from '../types.ts';
-import { isErrno } from './errors.ts';
+import { isErrno } from '../../util/errno.ts';
 import { resolveObjectPath } from './directories.ts';
 
 const BLOCK = 1 << 20;

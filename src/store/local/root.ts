@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { refused, WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import { isErrno } from './errors.ts';
+import { isErrno } from '../../util/errno.ts';
 import { refuseLink, syncDirectory } from './directories.ts';
 
 /** A store must not be inside any of these directories, except in /dev/shm. */

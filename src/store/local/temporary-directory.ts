@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import { isErrno } from './errors.ts';
+import { isErrno } from '../../util/errno.ts';
 
 /** The temporary directory inside a cluster directory. No object has this name. */
 export const CLUSTER_TEMPORARY_DIRECTORY = '.etcd-warden-tmp';

@@ -15,6 +15,7 @@ import type { Staging } from '../directory/staging.ts';
 import { initialClusterOf } from '../identity.ts';
 import { minimalEnvironment } from '../etcd-binaries.ts';
 import type { BuildRequest, BuiltDatabase, DatabaseRead, DatabaseSink, NewCluster, RestoreContext, RestoreSource } from '../types.ts';
+import { isErrno } from '../../../util/errno.ts';
 import { toolLimitation } from './choose.ts';
 
 const MAX_OUTPUT_BYTES = 16 * 1024;
@@ -117,8 +118,7 @@ async function moveDatabase(from: string, to: string): Promise<void> {
     await rename(from, to);
     await chmod(to, 0o600);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT')
-      throw new WardenError('failed', `the tool reported success, but did not create ${from}`);
+    if (isErrno(error, 'ENOENT')) throw new WardenError('failed', `the tool reported success, but did not create ${from}`);
     throw await diskError(error, 'move the database from', from, 0);
   }
 }

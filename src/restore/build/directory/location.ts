@@ -13,6 +13,7 @@ import { isWithin, mountIn, readMounts, type Mount } from '../../../data-dir/mou
 import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
 import { command } from '../../../util/quote.ts';
 import type { BuildTarget } from '../types.ts';
+import { isErrno } from '../../../util/errno.ts';
 
 export interface Directory {
   /** The path with symbolic links resolved. */
@@ -155,7 +156,7 @@ async function resolveWal(path: string, dataDir: string, dataPath: string): Prom
 
 async function resolveDirectory(path: string, kind: Kind): Promise<string> {
   const real = await realpath(path).catch((error: unknown) => {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return notReadable(kind, path)(error);
+    if (!isErrno(error, 'ENOENT')) return notReadable(kind, path)(error);
     return undefined;
   });
   if (real !== undefined) return real;
