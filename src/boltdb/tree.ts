@@ -2,6 +2,7 @@
  * Reads one tree of pages. Page IDs, positions, key order and depth are checked, so that reading terminates on any
  * input. All functions throw WardenError `bolt-damaged`.
  */
+import { partitionPoint } from '../util/values.ts';
 import { damaged } from './errors.ts';
 import type { Meta } from './meta.ts';
 import {
@@ -176,24 +177,14 @@ function entriesOf(leaf: Page, range: KeyRange, depth: number): readonly Entry[]
 /** Returns the child that can contain a key. For a key that is less than all others, this is the first child. */
 function childFor({ count, bytes, keys }: Children, key: Buffer): number {
   const isAtMost = (i: number): boolean => compareBytes(bytes, keys[2 * i]!, keys[2 * i + 1]!, key, 0, key.length) <= 0;
-  return Math.max(0, countWhile(count, isAtMost) - 1);
+  return Math.max(0, partitionPoint(count, isAtMost) - 1);
 }
 
 function countBelow(entries: readonly Entry[], key: Buffer): number {
-  return countWhile(entries.length, (i) => Buffer.compare(entries[i]!.key, key) < 0);
+  return partitionPoint(entries.length, (i) => Buffer.compare(entries[i]!.key, key) < 0);
 }
 
 /**
  * Performs a binary search.
  * @returns the number of leading indices that satisfy `condition`, which must stay false once it is false
  */
-function countWhile(count: number, condition: (index: number) => boolean): number {
-  let low = 0;
-  let high = count;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (condition(middle)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}

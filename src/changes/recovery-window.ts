@@ -3,7 +3,7 @@
  * computed from the names of stored objects, so every host that can list the stores gets the same result.
  */
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
-import { compareBigints } from '../util/values.ts';
+import { compareBigints, partitionPoint } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
 export interface TimedRevision {
@@ -161,13 +161,7 @@ export function revisionClock(
 }
 
 function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision: bigint): number {
-  let [from, to] = [0, sorted.length];
-  while (from < to) {
-    const middle = (from + to) >>> 1;
-    if (sorted[middle]!.revision < revision) from = middle + 1;
-    else to = middle;
-  }
-  return from;
+  return partitionPoint(sorted.length, (index) => sorted[index]!.revision < revision);
 }
 
 /** Converts revisions to strings, for JSON output and job results. */

@@ -66,3 +66,7 @@ function nestsTooDeep(bytes: Buffer): boolean {
   }
   return false;
 }
+
+export function objectOrEmpty(value: Json | undefined): JsonObject {
+  return isObject(value) ? value : {};
+}

@@ -1,6 +1,6 @@
 import { closest } from '../util/suggestions.ts';
-import { isObject, listOf } from './json.ts';
-import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
+import { listOf, objectOrEmpty } from './json.ts';
+import type { JsonObject, Resource, StoredObject } from './types.ts';
 import { type Row, TABLE } from './resources-table.ts';
 
 /** The prefix under which an API server stores its objects, unless `--etcd-prefix` overrides it. */
@@ -50,16 +50,16 @@ export const OPENSHIFT_RESOURCES: readonly Resource[] = OPENSHIFT_ROWS.map((row)
 
 /** The kinds that stored CustomResourceDefinitions define. Other objects are ignored. */
 export function customResources(definitions: Iterable<StoredObject>): Resource[] {
-  return [...definitions].flatMap(({ kind, data }) => (kind === 'CustomResourceDefinition' ? definedBy(objectOf(data['spec'])) : []));
+  return [...definitions].flatMap(({ kind, data }) => (kind === 'CustomResourceDefinition' ? definedBy(objectOrEmpty(data['spec'])) : []));
 }
 
 function definedBy(spec: JsonObject): Resource[] {
   const { group, scope, version, versions } = spec;
-  const { plural, singular, kind, shortNames } = objectOf(spec['names']);
+  const { plural, singular, kind, shortNames } = objectOrEmpty(spec['names']);
   if (typeof group !== 'string' || typeof plural !== 'string' || typeof kind !== 'string') return [];
   const stored =
     listOf(versions)
-      .map(objectOf)
+      .map(objectOrEmpty)
       .find(({ storage }) => storage === true)?.['name'] ?? version;
   return [
     {
@@ -198,8 +198,4 @@ function rootOf(registry: string): string {
 /** `config-map` and `ConfigMap` are the same name. */
 function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_ ]/g, '');
-}
-
-function objectOf(value: Json | undefined): JsonObject {
-  return isObject(value) ? value : {};
 }

@@ -10,6 +10,7 @@ import { poll, AGAIN } from '../util/polling.ts';
 import { assignment, quote } from '../util/quote.ts';
 import type { ChangeOptions } from './requests.ts';
 import { MAX_LAG } from '../etcd/cluster/voters.ts';
+import { compareNames } from '../util/values.ts';
 
 /** All other settings are the same as on the other members. */
 export interface JoinSettings {
@@ -26,7 +27,7 @@ export function joinSettings(name: string, memberId: bigint, members: readonly L
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const initialCluster = members
     .map((one) => ({ name: one.id === memberId ? name : labelOf(one), urls: one.peerUrls }))
-    .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+    .toSorted((a, b) => compareNames(a.name, b.name))
     .flatMap((one) => one.urls.map((url) => `${one.name}=${url}`))
     .join(',');
   const settings = [

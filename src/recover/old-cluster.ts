@@ -12,6 +12,7 @@ import type { Claim } from '../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import { type MemberResponse, probeAddresses } from '../backup/succession/member-responses.ts';
 import { withTimeout } from '../util/timeouts.ts';
+import { compareNames } from '../util/values.ts';
 import { fetchClaim } from './claim-port.ts';
 import type { RecoverContext } from './context.ts';
 import { majorityOf } from './decide/members.ts';
@@ -132,7 +133,7 @@ export class AddressProbe {
         state: await this.#probeState(member, clusterId, memberResponses),
       })),
     );
-    return { clusterId, members: described.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })) };
+    return { clusterId, members: described.toSorted((a, b) => compareNames(a.name, b.name)) };
   }
 
   async #probeState(

@@ -19,6 +19,7 @@ import {
 import type { ClusterAccess } from '../etcd/types.ts';
 import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
+import { majority } from '../etcd/cluster/voters.ts';
 import type { NewCluster } from './build/types.ts';
 
 export interface RunningOptions {
@@ -107,7 +108,7 @@ export function evaluateRunningMembers(
   }
   const descriptions = [...others].map(([name, { clusterId, at }]) => `${name} at ${at} in cluster ${hex(clusterId)}`);
   const count = cluster.members.length;
-  if (others.size >= Math.floor(count / 2) + 1) {
+  if (others.size >= majority(count)) {
     const summary = plural(count, 'the member is already running', `${others.size} of ${count} members are already running`);
     const replace =
       targets.map((name) => `\`${command('etcd-warden', 'member', 'replace', name)}\``).join(', ') || '`etcd-warden member replace NAME`';

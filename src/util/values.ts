@@ -11,3 +11,25 @@ export function compareBigints(a: bigint, b: bigint): number {
 export function maxOf(first: bigint, ...others: readonly bigint[]): bigint {
   return others.reduce((a, b) => (a > b ? a : b), first);
 }
+
+/** Sorts `m2` before `m10`. */
+export function compareNames(a: string, b: string): number {
+  return a.localeCompare(b, 'en', { numeric: true });
+}
+
+/** A binary search. Returns the first index for which `isBefore` is false, or `length` if there is none. */
+export function partitionPoint(length: number, isBefore: (index: number) => boolean): number {
+  let low = 0;
+  let high = length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** JSON omits `undefined` fields. The fields that we guarantee become `null` instead. */
+export function nullable(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
+}

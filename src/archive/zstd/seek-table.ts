@@ -6,6 +6,7 @@
  * version 0.1.0. All integers are little-endian and unsigned.
  */
 import { WardenError } from '../../errors.ts';
+import { partitionPoint } from '../../util/values.ts';
 
 export interface Frame {
   readonly storedLength: number;
@@ -90,14 +91,7 @@ export function indexFrames(frames: readonly Frame[]): FrameIndex {
  * The number of the frame that holds the plain byte at `offset`, which must be below `plainLength`.
  */
 export function frameAt({ plainOffsets }: FrameIndex, offset: number): number {
-  let low = 0;
-  let high = plainOffsets.length - 2;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (plainOffsets[middle + 1]! > offset) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return partitionPoint(plainOffsets.length - 2, (frame) => plainOffsets[frame + 1]! <= offset);
 }
 
 /** Bit 7 of the descriptor means that each entry has a checksum. We never write these checksums, but other tools may. */

@@ -12,6 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, successionsAround, winnerOf } from '../../format/succession.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { compareNames } from '../../util/values.ts';
 import { probeKeptQuorum } from './contest.ts';
 import { findDisputes } from './disputes.ts';
 import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
@@ -142,7 +143,7 @@ function sideOf(clusterId: string, memberResponses: readonly MemberResponse[], v
   const members = new Map(memberResponses.map((each) => [each.memberId, { name: nameOf(each), endpoint: each.endpoint }]));
   return {
     clusterId,
-    members: [...members.values()].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })),
+    members: [...members.values()].sort((a, b) => compareNames(a.name, b.name)),
     quorum: statuses.length === 0 ? undefined : statuses.some(({ role, leader }) => role !== 'learner' && leader !== 0n),
     revision: statuses.map(({ revision }) => revision).sort((a, b) => Number(b - a))[0],
   };

@@ -7,6 +7,7 @@ import { refused, type WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
 import type { Store } from '../../store/types.ts';
+import { majority } from '../../etcd/cluster/voters.ts';
 import type { StoresContext } from './in-stores.ts';
 import {
   dialable,
@@ -32,7 +33,7 @@ export async function probeKeptQuorum(
   { signal, now }: Pick<StoresContext, 'signal' | 'now'>,
 ): Promise<boolean | undefined> {
   const voters = oldVotersAmong(memberResponses, succession);
-  const majority = majorityOf(succession);
+  const majority = majority(succession.voters);
   if (voters.length < majority || !voters.some(mayHaveLeader)) return false;
   const successor = memberResponses.find(({ clusterId }) => clusterId === succession.successor);
   const [reference, ...clocks] = await Promise.all(
@@ -87,7 +88,7 @@ async function probeBothClusters(access: ClusterAccess, succession: Succession, 
   const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
   const prompt = await probeAddresses(access, urls, options);
   const voters = oldVotersAmong(prompt, succession);
-  const lacksRunningVoters = voters.some(mayHaveLeader) && voters.length < majorityOf(succession);
+  const lacksRunningVoters = voters.some(mayHaveLeader) && voters.length < majority(succession.voters);
   if (!lacksRunningVoters) return prompt;
 
   const missing = urls.filter((url) => !prompt.some(({ endpoint }) => endpoint === dialable(access, url)));
@@ -103,8 +104,4 @@ function oldVotersAmong(memberResponses: readonly MemberResponse[], { predecesso
 
 function mayHaveLeader({ status }: MemberResponse): boolean {
   return status?.leader !== 0n;
-}
-
-function majorityOf({ voters }: Succession): number {
-  return Math.floor(voters / 2) + 1;
 }

@@ -2,6 +2,7 @@
  * Finds timestamps that contradict the order of the data. The smallest set of wrong timestamps best explains a
  * contradiction. If several sets are equally small, all their timestamps are marked as uncertain.
  */
+import { partitionPoint } from '../../util/values.ts';
 
 export interface TimeUncertainty {
   /** The data is newer than this time, in epoch ms. Undefined if there is no older trusted timestamp. */
@@ -63,13 +64,8 @@ function subsequenceLengths(times: readonly number[]): number[] {
   /** For each length, the lowest final timestamp of all subsequences of that length. */
   const lowest: number[] = [];
   return times.map((time) => {
-    let [from, to] = [0, lowest.length];
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      if (lowest[middle]! <= time) from = middle + 1;
-      else to = middle;
-    }
-    lowest[from] = time;
-    return from + 1;
+    const length = partitionPoint(lowest.length, (index) => lowest[index]! <= time);
+    lowest[length] = time;
+    return length + 1;
   });
 }

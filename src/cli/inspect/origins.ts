@@ -4,9 +4,9 @@ import { displayPrefix } from '../../inspect/summary.ts';
 import { type Merged, mergeByKind, mergeByWriter } from '../../inspect/writers/merge-rows.ts';
 import type { Origin } from '../../inspect/writers/origin.ts';
 import { count } from '../../util/plural.ts';
-import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
+import { nullable } from '../../util/values.ts';
 import { keyJson } from './shared.ts';
 
 interface Row {

@@ -19,7 +19,6 @@ import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { count, plural } from '../../util/plural.ts';
 import { confirm } from '../output/prompt.ts';
-import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import { labelled, render, type Text } from '../output/text.ts';
@@ -28,6 +27,7 @@ import type { CommandResult } from '../command.ts';
 import type { GetInvocation } from './flags.ts';
 import { keyJson, leaseJson } from './shared.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import { nullable } from '../../util/values.ts';
 
 interface PutTask {
   readonly snapshot: OpenedSnapshot;

@@ -10,11 +10,11 @@ import { isFileReference, openSnapshot } from '../../inspect/open.ts';
 import { readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { Store } from '../../store/types.ts';
-import { nullable } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import type { CommandResult } from '../command.ts';
+import { nullable } from '../../util/values.ts';
 import type { KeyInvocation } from './flags.ts';
 
 /** The argument that selects the running cluster instead of a backup. */

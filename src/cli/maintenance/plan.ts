@@ -6,10 +6,11 @@ import { contentText } from '../../maintenance/planner/live-data.ts';
 import { MIN_MEASURABLE_BYTES } from '../../maintenance/planner/defrag-rate.ts';
 import type { Action, ClusterState, MemberState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { Observation } from '../../maintenance/types.ts';
-import { nullable, pick } from '../output/json.ts';
+import { pick } from '../output/json.ts';
 import { aboutMember, rulesText } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import { labelled, type Text } from '../output/text.ts';
+import { compareNames, nullable } from '../../util/values.ts';
 
 /** Plans refer to members by ID. */
 export function memberName(state: ClusterState, id: string): string {
@@ -96,13 +97,8 @@ export function planText(observation: Observation, plan: Plan): Text {
 /** Lists the refusals, sorted by rule and then by member. */
 export function refusalsText(refusals: readonly Refusal[], label: string): Text {
   const order = [...new Set(refusals.map(({ rule }) => rule))];
-  const sorted = refusals.toSorted((a, b) => order.indexOf(a.rule) - order.indexOf(b.rule) || byName(a.member ?? '', b.member ?? ''));
+  const sorted = refusals.toSorted((a, b) => order.indexOf(a.rule) - order.indexOf(b.rule) || compareNames(a.member ?? '', b.member ?? ''));
   return rulesText(sorted, () => label);
-}
-
-/** Sorts `m2` before `m10`. */
-export function byName(a: string, b: string): number {
-  return a.localeCompare(b, 'en', { numeric: true });
 }
 
 /**
@@ -137,7 +133,7 @@ function notesOf({ state: { members }, notes }: Observation, plan: Plan): string
   const names = (some: readonly MemberState[]): string =>
     some
       .map(({ name }) => name)
-      .toSorted(byName)
+      .toSorted(compareNames)
       .join(', ');
   const paused = new Set(plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action.member] : [])));
   const unmeasured = members.filter(({ id, rate }) => paused.has(id) && !rate.learned);

@@ -16,12 +16,13 @@ import { joinInstructions } from '../../member/join.ts';
 import { command } from '../../util/quote.ts';
 import { durationOption } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
-import { nullable, pick } from '../output/json.ts';
+import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
+import { nullable } from '../../util/values.ts';
 import type { MemberInvocation } from './flags.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';
 

@@ -6,12 +6,12 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { MemberGate } from '../../member/rules.ts';
 import { countText, healthyOf } from '../../etcd/cluster/voters.ts';
 import { command } from '../../util/quote.ts';
-import { byName } from '../maintenance/plan.ts';
-import { nullable, pick } from '../output/json.ts';
+import { pick } from '../output/json.ts';
 import { rulesText } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
+import { compareNames, nullable } from '../../util/values.ts';
 
 type Row = ReturnType<typeof rowOf>;
 
@@ -58,7 +58,7 @@ export function membersText(view: ClusterView): Text {
   const { cluster, clusterId, voters, leader, alarms, strays, listed, notes } = view;
   const known = knownQuorum(view);
   // etcd sorts members by ID. Sort them by name instead, with unnamed members last.
-  const members = view.members.toSorted((a, b) => Number(a.name === '') - Number(b.name === '') || byName(a.name, b.name));
+  const members = view.members.toSorted((a, b) => Number(a.name === '') - Number(b.name === '') || compareNames(a.name, b.name));
   return [
     `cluster ${cluster} (${hex(clusterId)}): ${known === undefined ? 'quorum unknown' : `${known ? 'has quorum' : 'NO QUORUM'}, ${countText(healthyOf(view).length, voters)}${members.some((member) => isUnknown(member, view)) ? ' (counted from this host)' : ''}`}`,
     table(

@@ -11,11 +11,6 @@ export function jsonText(value: unknown, indent = 2): string {
   return text.replaceAll(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** JSON omits `undefined` fields. The fields that docs/json.md guarantees become `null` instead. */
-export function nullable(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
-}
-
 /** Adds the warnings about the configuration, for scripts that do not read standard error. */
 export function withWarnings(document: object, warnings: readonly string[]): object {
   return warnings.length === 0 ? document : { ...document, warnings };

@@ -10,11 +10,11 @@ import { rankSources } from '../../restore/candidates/rank.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
 import { type Step, stepJson } from '../../step.ts';
-import { nullable } from '../output/json.ts';
 import { stepsText } from '../output/steps.ts';
 import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
+import { nullable } from '../../util/values.ts';
 import { narrow } from './plan-text.ts';
 
 /**

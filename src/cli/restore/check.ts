@@ -8,12 +8,12 @@ import { findRestoreRecord } from '../../restore/check/find-record.ts';
 import { findRecordFile } from '../../restore/check/record-file.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { plural } from '../../util/plural.ts';
-import { byName } from '../maintenance/plan.ts';
 import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
+import { compareNames } from '../../util/values.ts';
 import type { RestoreInvocation } from './flags.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
@@ -114,7 +114,7 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck): Comma
       '',
       table(
         COLUMNS,
-        members.toSorted((a, b) => byName(a.name, b.name)),
+        members.toSorted((a, b) => compareNames(a.name, b.name)),
       ),
       '',
       reasons.map((reason) => `  ${reason}`),

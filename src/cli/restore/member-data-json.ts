@@ -3,7 +3,7 @@ import { releaseOf } from '../../mvcc/head.ts';
 import type { DataSource } from '../../restore/candidates/types.ts';
 import type { RestorePlan } from '../../restore/plan/types.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
-import { nullable } from '../output/json.ts';
+import { nullable } from '../../util/values.ts';
 
 interface MemberData {
   /** Undefined for a data directory that the user specified. */

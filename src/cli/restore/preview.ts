@@ -11,13 +11,13 @@ import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/p
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';
 import { durationOption, numberOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
-import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { indented, render, type Text, verbatim } from '../output/text.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from './plan-input.ts';
 import { narrow } from './plan-text.ts';
 import type { Invocation } from '../command.ts';
+import { nullable } from '../../util/values.ts';
 
 /** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. */
 type Detail = 'names' | 'summary';

@@ -3,9 +3,9 @@ import type { Fault } from '../../doctor/assessment/faults.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { Step } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
-import { nullable } from '../output/json.ts';
 import { nextText } from '../output/steps.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
+import { nullable } from '../../util/values.ts';
 
 /** These findings are already covered by the notes of `status`. */
 const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);

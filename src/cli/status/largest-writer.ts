@@ -2,8 +2,8 @@
 import { wardenCommand } from '../../doctor/rolling/command-builders.ts';
 import type { JobContext } from '../../context.ts';
 import { type LargestWriterRequest, findLargestWriter, largestWriterText, summaryArgs } from '../../inspect/writers/largest-writer.ts';
-import { nullable } from '../output/json.ts';
 import type { Text } from '../output/text.ts';
+import { nullable } from '../../util/values.ts';
 
 export async function reportLargestWriter(
   query: LargestWriterRequest,

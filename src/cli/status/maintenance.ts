@@ -5,8 +5,8 @@ import { FRAGMENTATION_ALERT } from '../../maintenance/planner/fragmentation-ale
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';
-import { nullable } from '../output/json.ts';
 import type { Text } from '../output/text.ts';
+import { nullable } from '../../util/values.ts';
 
 /** These rules mean that no action is needed, so `nothing is due` is sufficient. */
 const BENIGN_RULES: ReadonlySet<Refusal['rule']> = new Set([

@@ -17,12 +17,12 @@ import type { Finding } from '../../doctor/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { nextText } from '../output/steps.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { otherClustersHint } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
+import { nullable } from '../../util/values.ts';
 
 interface Row {
   readonly name: string;

@@ -17,6 +17,7 @@ import type { LeaderCounts } from '../cluster/raft-leader-changes.ts';
 import type { MaintenanceStatus } from '../cluster/maintenance-schedule.ts';
 import type { InventoryBackup } from '../../backup/inventory/inventory.ts';
 import type { Observation, QuotaForecast } from '../cluster/observer.ts';
+import { nullable } from '../../util/values.ts';
 
 const JOBS_IN_STATUS = 20;
 
@@ -26,7 +27,7 @@ export function jobJson(view: JobView): unknown {
 
 function jobWithoutResult({ id, kind, cluster, state, queuedAtMs, startedAtMs, endedAtMs, progress, outcome }: JobView): object {
   const error = outcome?.ok === false ? outcome.error : undefined;
-  return nulls({
+  return nullable({
     id,
     verb: kind,
     cluster,
@@ -35,7 +36,7 @@ function jobWithoutResult({ id, kind, cluster, state, queuedAtMs, startedAtMs, e
     started: time(startedAtMs),
     ended: time(endedAtMs),
     progress,
-    error: error && nulls({ code: error.code, message: error.message, hint: error.hint }),
+    error: error && nullable({ code: error.code, message: error.message, hint: error.hint }),
   });
 }
 
@@ -62,7 +63,7 @@ export function statusJson({ version, configLoadedMs, ready: { ready, reasons },
 
 function clusterJson(status: ClusterStatus): unknown {
   const { leadership, newest, newestComplete, inventory, running, observation } = status;
-  return nulls({
+  return nullable({
     role: leadership?.role ?? 'undecided',
     leader: leadership?.role === 'standby' ? leadership.leader : null,
     uncoordinated: leadership?.role === 'alone' ? leadership.reason : null,
@@ -73,7 +74,7 @@ function clusterJson(status: ClusterStatus): unknown {
     newestComplete: newestComplete && { id: newestComplete.id, time: time(newestComplete.timeMs) },
     backups: inventory?.backups,
     stores: inventory?.stores.map(({ store, newestVerifiedMs, oldestMs, backups, waiting = 0, missing, error }) =>
-      nulls({ store, newestVerified: time(newestVerifiedMs), oldestVerified: time(oldestMs), backups, waiting, missing, error }),
+      nullable({ store, newestVerified: time(newestVerifiedMs), oldestVerified: time(oldestMs), backups, waiting, missing, error }),
     ),
     unaccepted: status.unaccepted,
     newestProved: time(inventory?.proof.newestProvedMs),
@@ -99,7 +100,7 @@ function doctorRunJson({ atMs, checks }: DoctorRun): object {
 }
 
 function leaderChangesJson({ hour, day, newest }: LeaderCounts): object {
-  return nulls({
+  return nullable({
     lastHour: hour,
     lastDay: day,
     newest: newest && { time: time(newest.atMs), from: newest.from, to: newest.to, term: newest.term },
@@ -108,33 +109,33 @@ function leaderChangesJson({ hour, day, newest }: LeaderCounts): object {
 
 function backupJson({ timeMs, kubernetes, filesGap: _filesGap, ...backup }: InventoryBackup): object {
   const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
-  return nulls({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
+  return nullable({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
 }
 
 function failureJson({ atMs, code, message, hint }: Failure): object {
-  return nulls({ time: time(atMs), code, message, hint });
+  return nullable({ time: time(atMs), code, message, hint });
 }
 
 function drillsJson({ enabled, maxAgeMs, running, nextMs, stores }: DrillStatus): object {
-  return nulls({
+  return nullable({
     enabled,
     running,
     next: time(nextMs),
     maxAgeSeconds: Math.round(maxAgeMs / 1000),
     stores: stores.map(({ store, last, sound, failed }) =>
-      nulls({ store, last: last && drillJson(last), lastSuccess: sound && drillJson(sound), lastFailure: failed && drillJson(failed) }),
+      nullable({ store, last: last && drillJson(last), lastSuccess: sound && drillJson(sound), lastFailure: failed && drillJson(failed) }),
     ),
   });
 }
 
 function drillJson({ atMs, id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd }: DrillRecord): object {
-  return nulls({ time: time(atMs), id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd });
+  return nullable({ time: time(atMs), id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd });
 }
 
 function changesJson({ recording, inventory }: ClusterStatus): object | undefined {
   if (recording === undefined && inventory?.window === undefined) return undefined;
   const { revision, recordedMs, storedMs, waitingBytes, need, problem } = recording?.report ?? {};
-  return nulls({
+  return nullable({
     window: inventory?.window,
     revision,
     recorded: time(recordedMs),
@@ -146,19 +147,19 @@ function changesJson({ recording, inventory }: ClusterStatus): object | undefine
 }
 
 function maintenanceJson({ enabled, running, nextMs, last, error }: MaintenanceStatus): object {
-  return nulls({
+  return nullable({
     enabled,
-    running: running && nulls({ cause: running.cause, since: time(running.sinceMs), step: running.step, subject: running.subject }),
+    running: running && nullable({ cause: running.cause, since: time(running.sinceMs), step: running.step, subject: running.subject }),
     next: time(nextMs),
     last:
       last &&
-      nulls({
+      nullable({
         time: time(last.atMs),
         cause: last.cause,
         outcome: last.outcome,
         actions: last.actions,
         next: last.next,
-        refusals: last.refusals.map(({ rule, member, message, hint }) => nulls({ rule, member, message, hint })),
+        refusals: last.refusals.map(({ rule, member, message, hint }) => nullable({ rule, member, message, hint })),
         failure: last.failure,
       }),
     error: error && failureJson(error),
@@ -167,14 +168,14 @@ function maintenanceJson({ enabled, running, nextMs, last, error }: MaintenanceS
 
 function etcdJson({ view, members, alarms, crossings }: Observation, forecast: QuotaForecast | undefined): object {
   const nameOf = (id: string): string | undefined => members.find(({ status }) => hex(status.memberId) === id)?.status.name;
-  return nulls({
+  return nullable({
     clusterId: hex(view.clusterId),
     quorum: knownQuorum(view),
-    alarms: alarms.map(({ type, memberId }) => nulls({ type, id: memberId, name: nameOf(memberId) })),
-    crossed: crossings.map(({ what, member, message }) => nulls({ what, member, message })),
+    alarms: alarms.map(({ type, memberId }) => nullable({ type, id: memberId, name: nameOf(memberId) })),
+    crossed: crossings.map(({ what, member, message }) => nullable({ what, member, message })),
     forecast:
       forecast &&
-      nulls({
+      nullable({
         id: forecast.member,
         name: nameOf(forecast.member),
         bytesPerDay: forecast.bytesPerDay,
@@ -182,7 +183,7 @@ function etcdJson({ view, members, alarms, crossings }: Observation, forecast: Q
       }),
     members: [
       ...members.map(({ status: { endpoint, name, memberId, role, version, dbSize, dbSizeInUse, revision }, quota }) =>
-        nulls({
+        nullable({
           endpoint,
           name,
           id: hex(memberId),
@@ -196,14 +197,9 @@ function etcdJson({ view, members, alarms, crossings }: Observation, forecast: Q
           error: null,
         }),
       ),
-      ...absentOf(view).map(({ endpoint, name, error }) => nulls({ endpoint, name, error })),
+      ...absentOf(view).map(({ endpoint, name, error }) => nullable({ endpoint, name, error })),
     ],
   });
-}
-
-/** Replaces undefined values with null, because JSON would omit them. */
-function nulls(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
 }
 
 function time(ms: number | undefined): string | undefined {

@@ -15,6 +15,7 @@ import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import { assessStatus, worstFirst } from './cluster-findings.ts';
 import { isListing } from './readiness.ts';
 import { isMinorJob, type JobView } from '../jobs/queue.ts';
+import { compareNames } from '../../util/values.ts';
 
 export interface PageParts {
   readonly version: string;
@@ -196,7 +197,7 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
 
 /** Sorts numerically: `m2` before `m10`. */
 function byName(members: readonly PageMember[]): PageMember[] {
-  return members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  return members.toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */

@@ -13,6 +13,7 @@ import { restoreSteps } from './recover.ts';
 import { replaceSteps } from './replace.ts';
 import { logCommand, startCommands, startStep } from './start.ts';
 import { locationOf } from '../rolling/command-builders.ts';
+import { compareNames } from '../../util/values.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
@@ -35,7 +36,7 @@ export const quorumSteps: Adviser = ({ measured, summary = measured, isCutOff },
 };
 
 function byName(a: Member, b: Member): number {
-  return labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true });
+  return compareNames(labelOf(a), labelOf(b));
 }
 
 function reachStep({ endpoints }: AdviceFacts): Step {

@@ -4,6 +4,7 @@ import { parseEndpoint, dialRefusalReason } from '../../etcd/transport/endpoint.
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isDropped } from '../../etcd/cluster/presence.ts';
+import { compareNames } from '../../util/values.ts';
 
 export interface Port {
   readonly kind: 'server' | 'peer';
@@ -29,7 +30,7 @@ export function portsOf(view: Pick<ClusterView, 'members' | 'silent'> | undefine
   skipped.push(...dropped.map(({ endpoint, error }) => `the client port ${endpoint}: ${error.message}`));
   for (const url of unowned.filter((one) => !dropped.some(({ endpoint }) => endpoint === one)))
     ports.push({ kind: 'server', member: undefined, endpoint: parseEndpoint(url, false), works: false });
-  const members = view?.members.toSorted((a, b) => labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true })) ?? [];
+  const members = view?.members.toSorted((a, b) => compareNames(labelOf(a), labelOf(b))) ?? [];
   for (const member of members) {
     if (!member.started) continue;
     const label = labelOf(member);

@@ -16,6 +16,7 @@ import { type MemberResponse, probeAddresses } from '../../backup/succession/mem
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { isExcluded } from '../members/presence.ts';
+import { compareNames } from '../../util/values.ts';
 import { findLostUrl, isHttp, probeOtherSigns, type Voter, votersInSettings, withOtherSigns } from './addresses.ts';
 import type { Peer, Peers } from './types.ts';
 
@@ -65,7 +66,7 @@ export async function probeOthers(
     name !== effective.name && !peerUrls.some((url) => effective.peerUrls.includes(url));
   const voters = (known.length > 0 ? listed : votersInSettings(instance))
     .filter((voter) => isOther(voter) && isHttp(voter.peerUrls[0]))
-    .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+    .toSorted((a, b) => compareNames(a.name, b.name));
   const tls = await readPeerTls(effective);
   const { connection } = await findLocalConnection(instance);
   const isOwn = ({ id }: { readonly id: bigint }): boolean => hex(id) === identity?.memberId;

@@ -2,6 +2,7 @@
 import { formatBytes } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { compareNames } from '../../util/values.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
 export function versions({ view }: MembersObservation): Condition[] {
@@ -10,7 +11,7 @@ export function versions({ view }: MembersObservation): Condition[] {
     ({ version }) => version,
   );
   if (groups.size < 2) return [];
-  const sorted = [...groups].toSorted(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
+  const sorted = [...groups].toSorted(([a], [b]) => compareNames(a, b));
   const [oldest, behind] = sorted[0]!;
   const newest = sorted.at(-1)![0];
   const names = behind.map(({ name }) => name).join(', ');

@@ -8,6 +8,7 @@ import { absences, composition, deadEndpoints, strayConditions } from './presenc
 import type { Condition, MembersObservation } from './types.ts';
 import { replicationConditions } from './replication.ts';
 import { probedAlarm } from '../assessment/alarms.ts';
+import { compareNames } from '../../util/values.ts';
 
 /**
  * For `status` and other callers that have only a view.
@@ -24,7 +25,7 @@ export function certainOf(conditions: readonly Condition[]): Condition[] {
 
 /** The only source of findings about the members of a probe. `doctor`, `status` and the daemon differ only in how long they wait. */
 export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObservation, 'view'>> = {}): Condition[] {
-  const members = view.members.toSorted((a, b) => labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true }));
+  const members = view.members.toSorted((a, b) => compareNames(labelOf(a), labelOf(b)));
   const observation: MembersObservation = {
     view: { ...view, members },
     samples: new Map(),

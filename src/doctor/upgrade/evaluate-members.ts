@@ -8,6 +8,7 @@ import type { NamedMember } from './membership.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease } from './releases.ts';
 import type { UpgradeFacts } from './types.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
+import { compareNames } from '../../util/values.ts';
 
 export function evaluateHealth({ members, quorum, alarms, strays }: ClusterView): Finding[] {
   const problems = [
@@ -159,5 +160,5 @@ export function versionsText({ members }: Pick<ClusterView, 'members'>): string 
 }
 
 export function namesOf(members: readonly Pick<Member, 'id' | 'name'>[]): string {
-  return listText(members.map(labelOf).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true })));
+  return listText(members.map(labelOf).toSorted(compareNames));
 }

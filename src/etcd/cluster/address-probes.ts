@@ -12,6 +12,7 @@ import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
 import { orUndefined, tryParseJson } from '../../util/fallback.ts';
+import { compareNames } from '../../util/values.ts';
 import { probePort } from './port-state.ts';
 
 export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
@@ -143,7 +144,7 @@ function parseMemberUrls(body: string): MemberUrls {
 
 function startedVoters(members: readonly (ListedVoter & { readonly learner: boolean })[]): ListedVoter[] | undefined {
   const voters = members.flatMap(({ name, peerUrls, learner }) => (learner || name === '' ? [] : [{ name, peerUrls }]));
-  return voters.length === 0 ? undefined : voters.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  return voters.length === 0 ? undefined : voters.toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Derives quorum and the leader from the member statuses. Pure. */
 import type { ClusterView, ListedMember, Member, MemberStatus } from '../types.ts';
+import { compareNames } from '../../util/values.ts';
 import { labelOf } from './cluster-view.ts';
 
 /**
@@ -26,7 +27,7 @@ export function onlyLearnersNote(list: readonly ListedMember[], listed: ClusterV
   const voters = list
     .filter(({ learner }) => !learner)
     .map((member) => `${labelOf(member)} (${member.clientUrls.join(', ') || 'never started'})`)
-    .toSorted((one, other) => one.localeCompare(other, 'en', { numeric: true }));
+    .toSorted((one, other) => compareNames(one, other));
   return `${QUORUM_UNKNOWN}. The voters are ${voters.join(', ')}: specify them with --endpoints`;
 }
 

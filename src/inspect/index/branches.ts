@@ -3,6 +3,7 @@
  * can take gigabytes, so they spill to a scratch file, and only their offsets stay in memory.
  */
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
+import { partitionPoint } from '../../util/values.ts';
 
 /** The number of children kept in memory: enough for a 1 GiB database without free pages. */
 const BUFFERED_CHILDREN = 2 ** 18;
@@ -72,13 +73,8 @@ export class Branches {
   }
 
   #find(id: number): number | undefined {
-    let [low, high] = [0, this.#count];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#ids[middle]! < id) low = middle + 1;
-      else high = middle;
-    }
-    return low < this.#count && this.#ids[low] === id ? low : undefined;
+    const at = partitionPoint(this.#count, (index) => this.#ids[index]! < id);
+    return at < this.#count && this.#ids[at] === id ? at : undefined;
   }
 
   #grow(): void {

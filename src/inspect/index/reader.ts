@@ -7,6 +7,7 @@ import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { onlyKey } from '../range.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
+import { partitionPoint } from '../../util/values.ts';
 import {
   type Block,
   decodeBlock,
@@ -94,13 +95,8 @@ class IndexDirectory implements KeyDirectory {
   /** The first block that may contain `key` or a later key. */
   #blockFor(key: Buffer): number {
     const blocks = this.#blocks;
-    let [low, high] = [0, blocks.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (Buffer.compare(blocks[middle]!.lower, key) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    let block = Math.max(0, low - 1);
+    const next = partitionPoint(blocks.length, (index) => Buffer.compare(blocks[index]!.lower, key) <= 0);
+    let block = Math.max(0, next - 1);
     while (block > 0 && blocks[block]!.continues && blocks[block]!.lower.equals(key)) block -= 1;
     return block;
   }

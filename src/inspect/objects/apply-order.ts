@@ -1,7 +1,7 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
-import { isObject, objectsOf, textOf } from '../../kubernetes/json.ts';
+import { objectOrEmpty, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
-import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
+import type { StoredObject } from '../../kubernetes/types.ts';
 
 /** Dependencies come first. */
 const FIRST = [
@@ -84,7 +84,7 @@ export function isSkippedOnApply({ kind, name, apiVersion, data }: StoredObject)
   const { metadata }: KubernetesObject = data;
   const owners = objectsOf(metadata?.ownerReferences);
   if (owners.some(({ controller, apiVersion: version }) => controller === true && CONTROLLERS.has(textOf(version)))) return true;
-  const [labels, annotations] = [objectOf(metadata?.labels), objectOf(metadata?.annotations)];
+  const [labels, annotations] = [objectOrEmpty(metadata?.labels), objectOrEmpty(metadata?.annotations)];
   switch (kind) {
     case 'ConfigMap':
       return name === 'kube-root-ca.crt';
@@ -110,8 +110,4 @@ function hasFinished(object: Pod): boolean {
   const { phase, conditions } = object.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return true;
   return objectsOf(conditions).some(({ type, status }) => status === 'True' && (type === 'Complete' || type === 'Failed'));
-}
-
-function objectOf(value: Json | undefined): JsonObject {
-  return isObject(value) ? value : {};
 }

@@ -1,6 +1,6 @@
 /** Finds the Docker containers that run etcd, including stopped ones, in the files of the Docker daemon. */
 import { join } from 'node:path';
-import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
+import { isObject, listOf, objectOrEmpty, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { assignmentOf, findEtcdCommand } from './command-line.ts';
@@ -40,6 +40,5 @@ async function readContainer(id: string, container: JsonObject, root: string): P
 }
 
 function objectIn(text: string | undefined): JsonObject {
-  const found = tryParseJson(text ?? '') as JsonObject | undefined;
-  return isObject(found) ? found : {};
+  return objectOrEmpty(tryParseJson(text ?? '') as JsonObject | undefined);
 }

@@ -4,6 +4,7 @@ import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
+import { majority } from '../../etcd/cluster/voters.ts';
 import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, Read } from './types.ts';
 
 /** Returns the cluster of this host, which comes first in every list of clusters. */
@@ -28,7 +29,7 @@ export function hasMemberId({ id }: OldMember): boolean {
 }
 
 export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
-  return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
+  return majority(members.filter(({ learner }) => !learner).length);
 }
 
 export function isRunning({ state }: OldMember): boolean {

@@ -4,6 +4,7 @@ import { usageError } from '../../errors.ts';
 import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { command } from '../../util/quote.ts';
+import { compareNames } from '../../util/values.ts';
 import { refuseControlCharacters } from './control-characters.ts';
 import { parseInitialCluster, type InitialCluster } from './identity.ts';
 import type { BuildTarget } from './types.ts';
@@ -53,7 +54,7 @@ export function requireNamedMembers({ initialCluster, members }: MemberOptions, 
 
 /** Sorts by name, with m2 before m10. */
 function votersIn(members: readonly StoredMember[]): StoredMember[] {
-  return members.filter(({ isLearner }) => !isLearner).toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  return members.filter(({ isLearner }) => !isLearner).toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /** Warns when a cluster of several members would come back with only one, which is rarely intended. */

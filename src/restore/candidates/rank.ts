@@ -6,6 +6,7 @@
  * entry that no majority accepted may have the highest revision.
  */
 import { formatDuration } from '../../util/units.ts';
+import { compareBigints } from '../../util/values.ts';
 import type { DataSource, RankedSources } from './types.ts';
 
 /** @param restored the IDs of the clusters that were restored from these backups */
@@ -115,8 +116,7 @@ function markContradictions(sources: readonly DataSource[]): DataSource[] {
 }
 
 function compare(a: string | undefined, b: string | undefined): number {
-  const [first, second] = [BigInt(a ?? 0), BigInt(b ?? 0)];
-  return first < second ? -1 : first > second ? 1 : 0;
+  return compareBigints(BigInt(a ?? 0), BigInt(b ?? 0));
 }
 
 function whyBest(best: DataSource, others: readonly DataSource[]): string {

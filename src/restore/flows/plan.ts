@@ -16,6 +16,7 @@ import { inspectOldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
 import { refuseForeignData } from '../old-data.ts';
+import { compareNames } from '../../util/values.ts';
 
 export interface SurvivorCommands extends Pick<PlannedSurvivor, 'backup' | 'accept'> {
   /** The flags that `--onto` needs. */
@@ -104,7 +105,7 @@ function absentMembersOf(
   return absentMemberWarnings({
     planned: request.cluster.members
       .map((member) => ({ ...member, here: targets.some((each) => each.member === member.name && each.here === true) }))
-      .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })),
+      .toSorted((a, b) => compareNames(a.name, b.name)),
     old: summary?.members ?? [],
     clusterIds,
     found: running.found,

@@ -5,6 +5,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
 import { STAGING_DIR } from '../build/paths.ts';
+import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer } from './configure.ts';
 import { command } from './shell.ts';
@@ -173,7 +174,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
     why:
       members.length === 1
         ? 'a single member serves clients as soon as it has started'
-        : `start all members within a few minutes: no member serves clients until ${Math.floor(members.length / 2) + 1} of ${members.length} are running`,
+        : `start all members within a few minutes: no member serves clients until ${majority(members.length)} of ${members.length} are running`,
   };
   if (platform !== 'plain')
     return [step({ ...common, where: EACH_MEMBER_HOST, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];

@@ -9,6 +9,7 @@ import { STAGING_DIR } from '../build/paths.ts';
 import { MAKE_STAGING_DIR } from './commands.ts';
 import { command } from './shell.ts';
 import type { PlanStep, RestorePlan } from './types.ts';
+import { step } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;
@@ -21,10 +22,6 @@ export interface PlannedSurvivor extends Survivor {
   readonly backup: string;
   /** The `accept-cluster` command with its flags. Undefined if there is no store. */
   readonly accept: string | undefined;
-}
-
-function step(fields: Omit<PlanStep, 'member' | 'answer' | 'notes'> & Partial<Pick<PlanStep, 'answer' | 'notes'>>): PlanStep {
-  return { member: undefined, answer: undefined, notes: [], ...fields };
 }
 
 /** Steps that write or copy the file. */

@@ -8,10 +8,10 @@ import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
 import { revisionOption } from '../../options.ts';
-import { nullable } from '../../output/json.ts';
 import { printNote } from '../../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
+import { nullable } from '../../../util/values.ts';
 
 const STDOUT = '-';
 /** Other tools restore what this command exports, so the backup must have a trusted signature. */
