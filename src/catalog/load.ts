@@ -10,7 +10,7 @@ import type { Catalog } from './types.ts';
 import { withStoreRetention } from '../config/load/build-retention.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { WardenError } from '../errors.ts';
+import { usageError, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import type { Store } from '../store/types.ts';
 
@@ -30,8 +30,7 @@ export async function resolveClusterToRead(
   const found = configured.length > 0 ? configured : await listClusterNames(stores, signal);
   const [only, ...others] = found;
   if (only === undefined) throw noBackups(stores);
-  if (others.length > 0)
-    throw new WardenError('usage', `there are backups of several clusters: ${found.join(', ')}`, { hint: 'choose one with --cluster' });
+  if (others.length > 0) throw usageError(`there are backups of several clusters: ${found.join(', ')}`, 'choose one with --cluster');
   return only;
 }
 

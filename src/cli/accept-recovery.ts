@@ -1,7 +1,7 @@
 /** The parts of `accept-cluster` that follow a recovery: the choice between two clusters, and the size of the new one. */
 import { planChoice, probeIfRunning, recordChoice } from '../restore/accept/cluster-choice.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import { usageError, WardenError } from '../errors.ts';
+import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
@@ -21,9 +21,7 @@ export async function acceptVoters({ context }: Invocation, settings: ClusterCon
   const view = await probeCluster(accessOf(settings), { signal, logger });
   const { voters } = view;
   if (voters !== Number(given))
-    throw new WardenError('refused', `--voters is ${given}, but the member list has ${voters}`, {
-      hint: `to accept the present size, give --voters ${voters}`,
-    });
+    throw refused(`--voters is ${given}, but the member list has ${voters}`, `to accept the present size, give --voters ${voters}`);
   await acceptSize(accessOf(settings), view, { keyPrefix: settings.keyPrefix, signal });
   const clusterId = hex(view.clusterId);
   return {

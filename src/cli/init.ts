@@ -1,6 +1,6 @@
 /** The prompts and the output of `init`. */
 import { credentialStorePath } from '../config/load/secret.ts';
-import { WardenError } from '../errors.ts';
+import { refused } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
@@ -17,8 +17,7 @@ import { indented, labelled, render, verbatim, type Text } from './output/text.t
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
   const dryRun = options.dryRun === true;
-  if (!dryRun && process.geteuid?.() !== 0)
-    throw new WardenError('refused', 'init writes to /etc, which needs root', { hint: 'run it with `sudo --preserve-env`' });
+  if (!dryRun && process.geteuid?.() !== 0) throw refused('init writes to /etc, which needs root', 'run it with `sudo --preserve-env`');
   const ask = options.yes === true || json ? undefined : terminalQuestion(context.signal);
   const plan = await planInit({ flags: options, env: process.env, ask }, context);
   const loss = options.acceptCluster === true ? await showLoss(invocation, plan) : undefined;

@@ -1,6 +1,6 @@
 /** Opens the snapshot that the user names: a backup by ID, ID prefix, `latest` or time, or a snapshot file. */
 import { findBackup, periodOf } from '../catalog/find.ts';
-import { WardenError } from '../errors.ts';
+import { usageError } from '../errors.ts';
 import { openCopies } from './copies.ts';
 import { openSnapshotFile } from './snapshot-file.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
@@ -24,8 +24,9 @@ export function isFileReference(reference: string): boolean {
 export async function openSnapshot(reference: string, options: OpenSnapshotOptions): Promise<OpenedSnapshot> {
   if (isFileReference(reference)) return openSnapshotFile(reference, options);
   if (options.catalog === undefined)
-    throw new WardenError('usage', `${JSON.stringify(reference)} is not a file, and no store was specified`, {
-      hint: 'pass a file path, such as ./snapshot.db, or name a store with --from',
-    });
+    throw usageError(
+      `${JSON.stringify(reference)} is not a file, and no store was specified`,
+      'pass a file path, such as ./snapshot.db, or name a store with --from',
+    );
   return openCopies(findBackup(options.catalog, reference), options);
 }

@@ -9,7 +9,7 @@ import { openPath, type OpenArchive } from '../archive/open.ts';
 import { isZip, readZip, unzip } from '../archive/zip.ts';
 import { readMetas } from '../boltdb/meta.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import { WardenError } from '../errors.ts';
+import { usageError, WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 import { command } from '../util/quote.ts';
 import { foreignKind } from './file-type.ts';
@@ -55,7 +55,7 @@ async function requireFile(path: string): Promise<void> {
         : `this is an etcd data directory: stop the member, then use ${path}/${DATABASE}`;
     throw new WardenError('usage', `${path} is a directory, not a snapshot`, { hint });
   }
-  if (!found.isFile()) throw new WardenError('usage', `${path} is not a regular file`, { hint: 'save the snapshot to a file first' });
+  if (!found.isFile()) throw usageError(`${path} is not a regular file`, 'save the snapshot to a file first');
 }
 
 async function openAnyFile(path: string, options: FileOptions): Promise<OpenArchive> {

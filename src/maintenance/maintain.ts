@@ -1,7 +1,7 @@
 /** Runs or plans one round of maintenance, for the daemon and for commands. */
 import type { MaintenanceConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { WardenError } from '../errors.ts';
+import { usageError } from '../errors.ts';
 import { voterFallbackAccess } from '../etcd/client/access.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-lock.ts';
@@ -193,7 +193,8 @@ function memberId(given: string, { members }: ClusterState): string {
   );
   if (only !== undefined && others.length === 0) return only.id;
   const names = members.map(({ id, name }) => (name === id ? id : `${name} (${id})`)).join(', ');
-  throw new WardenError('usage', only === undefined ? `there is no member ${given}` : `several members have the name ${given}`, {
-    hint: `the members are: ${names}`,
-  });
+  throw usageError(
+    only === undefined ? `there is no member ${given}` : `several members have the name ${given}`,
+    `the members are: ${names}`,
+  );
 }

@@ -1,7 +1,7 @@
 /** Implements `member list|add|remove|promote`. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { WardenError } from '../errors.ts';
+import { usageError, WardenError } from '../errors.ts';
 import { accessOf, accessThrough } from '../etcd/client/access.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
@@ -102,9 +102,7 @@ async function planAddition(
 ): Promise<MemberPlan & { readonly change: Addition; readonly start: JoinSettings }> {
   // ETCD_INITIAL_CLUSTER uses commas and equals signs as separators.
   if (!/^[^\s,=\p{Cc}]+$/u.test(name))
-    throw new WardenError('usage', `${JSON.stringify(name)} is not a valid member name`, {
-      hint: 'use a name without spaces, control characters, commas or =',
-    });
+    throw usageError(`${JSON.stringify(name)} is not a valid member name`, 'use a name without spaces, control characters, commas or =');
   const peerUrls = parsePeerUrls(text, name);
   const view = await probe();
   // A second voter would block the cluster until it has caught up, so a learner is used regardless of known bugs.

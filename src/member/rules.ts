@@ -1,5 +1,5 @@
 /** The rules for membership changes. docs/members.md and docs/replace.md explain each of them. */
-import { WardenError } from '../errors.ts';
+import { refused } from '../errors.ts';
 import type { Member } from '../etcd/types.ts';
 
 export interface Addition {
@@ -78,5 +78,5 @@ export function stopIfRefused(gates: readonly MemberGate[]): void {
   const refusals = refusedBy(gates);
   if (refusals.length === 0) return;
   const message = refusals.map(({ rule, message }) => `${rule}: ${message}`).join('; ');
-  throw new WardenError('refused', message, { hint: refusals[0]?.hint });
+  throw refused(message, refusals[0]?.hint);
 }

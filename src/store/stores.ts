@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
-import { WardenError } from '../errors.ts';
+import { usageError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { appendOnly } from './append-only.ts';
 import { withLocalResults } from './local-results.ts';
@@ -82,7 +82,5 @@ export function targetStoresOf({ backup: { stores, baseStores = [] } }: Pick<Clu
 function configured<T>(kind: string, entries: Readonly<Record<string, T>>, name: string): T {
   const entry = entries[name];
   if (entry !== undefined) return entry;
-  throw new WardenError('usage', `there is no ${kind} named ${name}`, {
-    hint: `the configuration has: ${Object.keys(entries).join(', ') || 'none'}`,
-  });
+  throw usageError(`there is no ${kind} named ${name}`, `the configuration has: ${Object.keys(entries).join(', ') || 'none'}`);
 }

@@ -2,7 +2,7 @@
 import { basename, dirname, resolve } from 'node:path';
 import { isCopyTime } from '../../catalog/history/import-times.ts';
 import { SKEW_MS, parseTimeInName } from '../../catalog/history/snapshot-names.ts';
-import { WardenError } from '../../errors.ts';
+import { usageError } from '../../errors.ts';
 
 export interface DatedFile {
   readonly path: string;
@@ -44,9 +44,10 @@ function timeFromNames({ path, modified }: DatedFile, others: readonly DatedFile
 export function parseTimeOption(text: string, now: Date): Date {
   const time = new Date(/^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?)?$/.test(text) ? `${withTime(text)}Z` : text);
   if (Number.isNaN(time.getTime()) || !/^\d{4}-/.test(text))
-    throw new WardenError('usage', `--time ${JSON.stringify(text)} is not a time`, {
-      hint: 'use a time such as 2026-11-22T10:00:00Z; a time without a zone is in UTC',
-    });
+    throw usageError(
+      `--time ${JSON.stringify(text)} is not a time`,
+      'use a time such as 2026-11-22T10:00:00Z; a time without a zone is in UTC',
+    );
   return notInFuture(time, now);
 }
 
@@ -56,7 +57,8 @@ function withTime(text: string): string {
 
 function notInFuture(time: Date, now: Date): Date {
   if (time.getTime() <= now.getTime() + SKEW_MS) return time;
-  throw new WardenError('usage', `the snapshot has the time ${time.toISOString()}, which is in the future`, {
-    hint: 'a clock was wrong; set the correct time with --time',
-  });
+  throw usageError(
+    `the snapshot has the time ${time.toISOString()}, which is in the future`,
+    'a clock was wrong; set the correct time with --time',
+  );
 }

@@ -1,5 +1,5 @@
 import { formatBytes } from '../../util/units.ts';
-import { asError, WardenError, usageError } from '../../errors.ts';
+import { asError, refused, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { type DiffSide, snapshotSide } from '../../inspect/diff.ts';
 import { mayBeObject } from '../../inspect/display/kubernetes.ts';
@@ -203,12 +203,9 @@ async function showKey({ options, output }: GetInvocation, found: FoundKey): Pro
   const { key, value, createRevision, modRevision, version, lease, at, source, range } = found;
   const showSecrets = options.showSecrets === true;
   if (options.raw === true) {
-    if (!showSecrets && isSecret(key, value))
-      throw new WardenError('refused', `${displayKey(key)} is a secret`, { hint: 'add --show-secrets to print it' });
+    if (!showSecrets && isSecret(key, value)) throw refused(`${displayKey(key)} is a secret`, 'add --show-secrets to print it');
     if (output.terminal && !isHarmless(value))
-      throw new WardenError('refused', 'the value contains terminal control characters', {
-        hint: 'redirect the output to a file, or omit --raw',
-      });
+      throw refused('the value contains terminal control characters', 'redirect the output to a file, or omit --raw');
     await output.write(value);
     return {};
   }

@@ -1,6 +1,6 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { errorDetails, WardenError } from '../../errors.ts';
+import { errorDetails, refused, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
@@ -152,9 +152,7 @@ async function buildPlan(
   });
   if (plan.changes.length + plan.same > 0) return plan;
   if (plan.own > 0)
-    throw new WardenError('refused', `${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, {
-      hint: 'the cluster does not need this key',
-    });
+    throw refused(`${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, 'the cluster does not need this key');
   const { hintBeforeDeletion, deletionHint } = await import('./later-changes.ts');
   const deleted = prefix ? await hintBeforeDeletion(invocation, { key, at }, directory) : undefined;
   throw new WardenError(

@@ -1,7 +1,7 @@
 /** Interactive confirmation prompts. */
 import { createInterface } from 'node:readline/promises';
 import type { ReadStream, WriteStream } from 'node:tty';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import type { Invocation } from '../command.ts';
 import { printable } from './text.ts';
 import type { YES } from '../flags.ts';
@@ -19,8 +19,7 @@ export async function confirm(
   preview = '--dry-run',
 ): Promise<void> {
   if (options.yes === true) return;
-  if (prompt === undefined || json)
-    throw new WardenError('refused', `confirmation required: ${what}`, { hint: `check the plan with ${preview}, then add --yes` });
+  if (prompt === undefined || json) throw refused(`confirmation required: ${what}`, `check the plan with ${preview}, then add --yes`);
   if (!(await prompt(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');
 }
 

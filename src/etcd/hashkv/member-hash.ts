@@ -5,7 +5,7 @@
 import { poll, AGAIN } from '../../util/polling.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../ids.ts';
 import { withMember } from '../client/member-client.ts';
 import type { ClusterAccess, MemberHash, MemberStatus } from '../types.ts';
@@ -68,7 +68,7 @@ export async function fetchMemberHash(
   { label, revision, step = 'hash', ...limits }: HashRequest,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
 ): Promise<MemberHash> {
-  if (balanced === true) throw new WardenError('refused', unidentifiedText(endpoint), { hint: REACH_HINT });
+  if (balanced === true) throw refused(unidentifiedText(endpoint), REACH_HINT);
   const predictedMs = limits.predictedMs ?? predictHashStallMs(dbSizeInUse, 0);
   const timeoutMs = limits.timeoutMs ?? hashTimeoutMs(predictedMs);
   const report = (message: string): void => progress({ step, message, subject: label });

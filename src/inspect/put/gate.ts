@@ -33,9 +33,10 @@ export function clusterProblem(view: ClusterView, backup: Backup | undefined, { 
     return refused('the etcd NOSPACE alarm is active: etcd accepts no writes', 'compact, defragment and disarm the alarm first');
   const from = clusterOfBackup(backup);
   if (from === undefined || from === live || acceptCluster) return undefined;
-  return new WardenError('refused', differentClusters(from, live), {
-    hint: 'check --endpoints; if they are correct, for example after a restore, add --accept-cluster',
-  });
+  return refused(
+    differentClusters(from, live),
+    'check --endpoints; if they are correct, for example after a restore, add --accept-cluster',
+  );
 }
 
 /** Checks a backup and a cluster that have the same cluster ID. */

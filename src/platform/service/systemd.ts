@@ -89,8 +89,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
       if (next === undefined) throw refused(`systemd has no unit ${unit} that starts etcd`, 'systemctl list-units "*etcd*"');
       if (defect?.missingFile !== undefined)
         throw new WardenError('refused', `${defect.missingFile}, an environment file of ${unit}, is missing`);
-      if (defect !== undefined)
-        throw new WardenError('refused', `${unit} has no ExecStart command`, { hint: command('systemctl', 'cat', unit) });
+      if (defect !== undefined) throw refused(`${unit} has no ExecStart command`, command('systemctl', 'cat', unit));
       const file = configFileOf(next.settings);
       if (file !== undefined && !next.complete) throw new WardenError('refused', `cannot read ${file}, the configuration file of ${unit}`);
       return next;

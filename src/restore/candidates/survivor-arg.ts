@@ -1,6 +1,6 @@
 /** Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`. */
 import { hostname } from 'node:os';
-import { WardenError } from '../../errors.ts';
+import { usageError } from '../../errors.ts';
 import { refuseControlCharacters } from '../build/control-characters.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { DataSource } from './types.ts';
@@ -24,9 +24,10 @@ export function parseSurvivorArg(text: string): DataSource {
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
   numbers.push(...['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []));
   if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
-    throw new WardenError('usage', `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`, {
-      hint: 'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
-    });
+    throw usageError(
+      `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`,
+      'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
+    );
   for (const value of [name, location, host]) refuseControlCharacters(value, 'in --survivor,');
   return {
     kind: 'disk',

@@ -6,7 +6,7 @@ import { constants } from 'node:fs';
 import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { refused, WardenError } from '../../errors.ts';
+import { refused, usageError, WardenError } from '../../errors.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
 import { ignoreErrno } from '../../util/errno.ts';
@@ -32,8 +32,7 @@ export async function createExportFile(
   { force, expectedBytes }: { readonly force: boolean; readonly expectedBytes: number },
 ): Promise<ExportFile> {
   const present = await lstat(path).catch(() => undefined);
-  if (present?.isDirectory() === true)
-    throw new WardenError('usage', `${path} is a directory`, { hint: `specify a file, such as ${path}/snapshot.db` });
+  if (present?.isDirectory() === true) throw usageError(`${path} is a directory`, `specify a file, such as ${path}/snapshot.db`);
   if (present !== undefined && !force) throw fileExistsError(path);
   await checkFreeSpace(dirname(path), expectedBytes);
   const part = `${path}.part`;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, usageError, WardenError } from '../../errors.ts';
 import { findNearbyDataDirs } from '../../data-dir/nearby.ts';
 import { hex } from '../../etcd/ids.ts';
 import { walDirectoryOf } from '../../data-dir/data-dir.ts';
@@ -162,9 +162,10 @@ async function diagnoseMissingDatabase(path: string): Promise<WardenError> {
         })
       : new WardenError('disk-failed', `cannot read ${path}: ${names.message}`, { hint: 'run this command as root or as the etcd user' });
   const nearby = await findNearbyDataDirs(path);
-  return new WardenError('usage', `${path} is not an etcd data directory: it has no member/snap/db`, {
-    hint: nearby.length === 0 ? "specify the directory from etcd's --data-dir flag" : `did you mean ${nearby.join(' or ')}?`,
-  });
+  return usageError(
+    `${path} is not an etcd data directory: it has no member/snap/db`,
+    nearby.length === 0 ? "specify the directory from etcd's --data-dir flag" : `did you mean ${nearby.join(' or ')}?`,
+  );
 }
 
 async function listWalFiles(directory: string): Promise<string[]> {

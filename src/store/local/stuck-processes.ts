@@ -6,7 +6,7 @@
  */
 import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import { wait } from '../../util/waiting.ts';
 import { isAbandoned } from '../temporary-files.ts';
 import { replaceSmallFile } from './small-file.ts';
@@ -90,9 +90,7 @@ export async function requireNoStuckProcess(stateDir: string, store: string, sig
   }
   const [process] = blocking;
   if (process === undefined) return;
-  throw new WardenError('refused', stuckProcessText(store, process), {
-    hint: 'make the disk or the file server respond again: the process then exits on its own',
-  });
+  throw refused(stuckProcessText(store, process), 'make the disk or the file server respond again: the process then exits on its own');
 }
 
 export function hungText(store: string, sinceMs: number): string {

@@ -1,5 +1,5 @@
 import type { UnsignedBackup } from '../../../catalog/signing/sign-existing.ts';
-import { WardenError } from '../../../errors.ts';
+import { refused } from '../../../errors.ts';
 import { count } from '../../../util/plural.ts';
 import { command } from '../../../util/quote.ts';
 import { FACT_EXIT_CODES, factContext } from '../../facts.ts';
@@ -43,8 +43,7 @@ export const definition = defineCommand({
         return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context.signal) };
       }
       if (usable.length === 0) {
-        if (id !== undefined && differing.length > 0)
-          throw new WardenError('refused', notes[0]!, { hint: `compare them: ${command('etcd-warden', 'show', id)}` });
+        if (id !== undefined && differing.length > 0) throw refused(notes[0]!, `compare them: ${command('etcd-warden', 'show', id)}`);
         const done = id === undefined ? 'every backup' : `every backup whose ID starts with ${id}`;
         return { json: { ...result, signed: [] }, text: [`nothing to sign: this key has signed ${done}`, labelled('note', notes)] };
       }
