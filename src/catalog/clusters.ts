@@ -7,6 +7,7 @@ import { formatDurationShort } from '../util/units.ts';
 import { NAME, parseKey } from '../format/object-keys.ts';
 import { compareKeys } from '../store/keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
+import { orAbort } from '../util/waiting.ts';
 import type { Catalog } from './types.ts';
 
 /** Buckets list this many objects per response, so a new request to skip irrelevant objects only pays off after this many. */
@@ -164,7 +165,6 @@ class ClusterCursor {
   readonly #failed: LockstepOptions['failed'];
   readonly #timeout = new AbortController();
   readonly #clusters: AsyncGenerator<ListedCluster>;
-  readonly #timedOut: Promise<never>;
   #timer: NodeJS.Timeout | undefined;
   head: ListedCluster | undefined;
 
@@ -178,18 +178,14 @@ class ClusterCursor {
       onResponse: () => void this.#timer?.refresh(),
       onForeign: foreignOf?.(store),
     });
-    // A hung disk ignores the signal.
-    this.#timedOut = new Promise((_, reject) => {
-      this.#timeout.signal.addEventListener('abort', () => reject(asError(this.#timeout.signal.reason)), { once: true });
-    });
-    this.#timedOut.catch(() => {});
   }
 
   async advance(): Promise<void> {
     // The timer runs only during a request, because the caller may take a long time between two clusters.
     this.#timer = setTimeout(() => this.#timeout.abort(this.#timeoutError()), this.#idleTimeoutMs);
     try {
-      const { value, done } = await Promise.race([this.#clusters.next(), this.#timedOut]);
+      // A hung disk ignores the signal.
+      const { value, done } = await orAbort(this.#clusters.next(), this.#timeout.signal);
       this.head = done === true ? undefined : value;
     } catch (thrown) {
       this.#signal.throwIfAborted();

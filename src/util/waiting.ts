@@ -15,8 +15,9 @@ export async function orAbort<T>(promise: Promise<T> | T, signal: AbortSignal): 
   const onAbort = (): void => reject(signal.reason as Error);
   signal.addEventListener('abort', onAbort, { once: true });
   try {
-    signal.throwIfAborted();
-    return await Promise.race([promise, aborted]);
+    if (signal.aborted) onAbort();
+    // The race also handles a rejection of the work after the abort, which would otherwise end the process.
+    return await Promise.race([aborted, promise]);
   } finally {
     signal.removeEventListener('abort', onAbort);
   }

@@ -11,7 +11,6 @@ const MECHANISMS = [
     signs: [/AbortSignal\.timeout\(|Promise\.race\(.*\b(?:sleep|delay|wait|timeout|timedOut)\b/],
     exceptions: {
       'http/page/script.ts': 'runs in the browser',
-      'catalog/clusters.ts': 'an idle timeout, which each result restarts',
     },
   },
   {
@@ -25,6 +24,8 @@ const MECHANISMS = [
     },
   },
   { helper: 'util/backoff.ts', signs: [/(?:Ms|_MS) \* 2 \*\*|Math\.min\(2 \* [\w.]+Ms\b/], exceptions: {} },
+  { helper: 'util/values.ts', signs: [/const middle = \(\w+ \+ \w+\) >>> 1|numeric: true/], exceptions: {} },
+  { helper: 'util/errno.ts', signs: [/\(\w+ as NodeJS\.ErrnoException\)\.code [!=]== '/], exceptions: {} },
   { helper: 'util/run-binary.ts', signs: [/\bexec(?:File|Sync|FileSync)\b/], exceptions: {} },
 ];
 

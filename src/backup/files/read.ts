@@ -10,7 +10,7 @@ import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
-import { succeeds } from '../../util/waiting.ts';
+import { orAbort, succeeds } from '../../util/waiting.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -52,7 +52,6 @@ export class FilesReader {
   bytes = 0;
   readonly #signal: AbortSignal;
   readonly #limits: ReadLimits;
-  readonly #aborted: Promise<never>;
   readonly #limited: AbortSignal;
   readonly #onFile: FileObserver | undefined;
 
@@ -61,10 +60,6 @@ export class FilesReader {
     this.#onFile = onFile;
     this.#limits = limits;
     this.#limited = abortAfter(limits.ms, signal);
-    this.#aborted = new Promise((_, reject) => {
-      this.#limited.addEventListener('abort', () => reject(asError(this.#limited.reason)), { once: true });
-    });
-    this.#aborted.catch(() => undefined); // it is awaited only in races
   }
 
   /**
@@ -195,7 +190,7 @@ export class FilesReader {
   }
 
   #abortable<T>(work: Promise<T>): Promise<T> {
-    return Promise.race([work, this.#aborted]);
+    return orAbort(work, this.#limited);
   }
 }
 

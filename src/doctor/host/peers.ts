@@ -13,8 +13,7 @@ import { findLocalConnection, type LocalConnection } from '../../platform/instan
 import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { type MemberResponse, probeAddresses } from '../../backup/succession/member-responses.ts';
-import { withTimeout } from '../../util/timeouts.ts';
-import { orAbort } from '../../util/waiting.ts';
+import { raceTimeout, withTimeout } from '../../util/timeouts.ts';
 import { isExcluded } from '../members/presence.ts';
 import { compareNames } from '../../util/values.ts';
 import { findLostUrl, isHttp, probeOtherSigns, type Voter, votersInSettings, withOtherSigns } from './addresses.ts';
@@ -80,7 +79,7 @@ export async function probeOthers(
       { signal, timeoutMs: PROBE_TIMEOUT_MS },
     ),
     withTimeout(VOTER_PROBE_TIMEOUT_MS, signal, (limited) => probeVoters(instance, connection, voters, options, limited)).catch(() => []),
-    withTimeout(VOTER_PROBE_TIMEOUT_MS, signal, (limited) => orAbort(readSuccessions?.(), limited)).catch(() => []),
+    raceTimeout(VOTER_PROBE_TIMEOUT_MS, signal, async () => readSuccessions?.()).catch(() => []),
   ]);
   const isOwnCluster = (clusterId: string): boolean => identity === undefined || clusterId === identity.clusterId;
   const others = voters.map(({ name, peerUrls: [url = ''] }, index): Peer => {

@@ -8,6 +8,7 @@ import { type ServiceError, status as Code } from '@grpc/grpc-js';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import { ConnectionError } from '../error-causes.ts';
+import { orAbort } from '../../util/waiting.ts';
 import { redactUser } from './etcdctl.ts';
 import { explainMembershipRejection } from './membership-errors.ts';
 
@@ -168,16 +169,9 @@ export function interruption(signal: AbortSignal, what: string): WardenError {
 /** Stops waiting when the signal aborts. The underlying operation continues, because other callers may be waiting for it. */
 export async function abortable<T>(pending: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
   if (signal === undefined) return pending;
-  pending.catch(() => {}); // prevents an unhandled rejection after the abort
-  const aborted = Promise.withResolvers<never>();
-  const onAbort = (): void => aborted.reject(interruption(signal, what));
-  if (signal.aborted) onAbort();
-  signal.addEventListener('abort', onAbort, { once: true });
-  try {
-    return await Promise.race([pending, aborted.promise]);
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-  }
+  return orAbort(pending, signal).catch((error: unknown) => {
+    throw signal.aborted && error === signal.reason ? interruption(signal, what) : error;
+  });
 }
 
 const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: string; readonly hint: string }[] = [
