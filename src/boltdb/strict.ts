@@ -8,7 +8,7 @@ import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, OFFSETS_PER_ELEMENT, type P
 import type { PageRun } from './tree.ts';
 
 /** bucket.go, `MaxKeySize`. The limits in tree.ts cover values. */
-const MAX_KEY_LENGTH = 32_768;
+export const MAX_KEY_LENGTH = 32_768;
 
 /** No branch or leaf page has this many elements (node.go: "too many inodes"), because 0xffff has a special meaning in a freelist. */
 const COUNT_LIMIT = 0xffff;

@@ -4,6 +4,7 @@ import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import { DAY_MS } from '../util/units.ts';
+import { shortList } from '../util/plural.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 import { requireLatestWithData } from './history/emptied.ts';
 
@@ -47,10 +48,9 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
     const suggestion = closest(reference, ['latest']) === undefined ? '' : '; did you mean latest?';
     throw nothingFound(catalog, `no backup ID of ${cluster} starts with ${JSON.stringify(reference)}${suggestion}`);
   }
-  const ids = matches.slice(0, MAX_LISTED_CANDIDATES).map(({ id }) => id);
-  const more = matches.length > MAX_LISTED_CANDIDATES ? ` and ${matches.length - MAX_LISTED_CANDIDATES} more` : '';
+  const ids = matches.map(({ id }) => id);
   throw new WardenError('ambiguous', `${matches.length} backup IDs of ${cluster} start with ${JSON.stringify(reference)}`, {
-    hint: `specify one of ${ids.join(', ')}${more}`,
+    hint: `specify one of ${shortList(ids, MAX_LISTED_CANDIDATES)}`,
   });
 }
 

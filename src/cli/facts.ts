@@ -1,13 +1,8 @@
 /** Helpers for commands that record a fact in every store, such as `hold`, `release` and `accept-cluster`. */
-import type { FactContext, FactOutcome } from '../catalog/facts.ts';
-import { factContext as ofCluster } from '../catalog/signing/settings.ts';
-import type { CommandResult, Invocation } from './command.ts';
+import type { FactOutcome } from '../catalog/facts.ts';
+import type { CommandResult } from './command.ts';
 
 export const FACT_EXIT_CODES = { 3: 'recorded, but not on all stores' };
-
-export function factContext({ context }: Invocation, cluster: string): FactContext {
-  return ofCluster(context, cluster);
-}
 
 /** A fact takes effect once one store has it. The other stores need it in case that store is lost. */
 export function factResult(json: object, text: string, outcomes: readonly FactOutcome[]): CommandResult {

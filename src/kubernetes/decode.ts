@@ -1,9 +1,10 @@
 import { WardenError } from '../errors.ts';
 import { isEncryptedAtRest } from '../mvcc/kubernetes.ts';
 import { BYTES, readFields, readUnsigned, skipValue } from '../mvcc/protobuf.ts';
+import { startsWith } from '../util/values.ts';
 import { isSelfDescribed, parseCbor } from './cbor.ts';
 import { messageOfKind } from './fields.ts';
-import { isObject, parseJson } from './json.ts';
+import { isObject, objectOrEmpty, parseJson, textOf } from './json.ts';
 import { MessageReader } from './message-reader.ts';
 import type { Json, JsonObject, Stored, StoredObject } from './types.ts';
 
@@ -66,10 +67,6 @@ function plainObject(encoding: 'json' | 'cbor', data: Json | undefined): StoredO
 }
 
 function namespaceAndNameOf({ metadata }: JsonObject): { namespace: string; name: string } {
-  const { namespace, name } = isObject(metadata) ? metadata : {};
-  return { namespace: typeof namespace === 'string' ? namespace : '', name: typeof name === 'string' ? name : '' };
-}
-
-function startsWith(value: Buffer, prefix: Buffer): boolean {
-  return value.subarray(0, prefix.length).equals(prefix);
+  const { namespace, name } = objectOrEmpty(metadata);
+  return { namespace: textOf(namespace), name: textOf(name) };
 }

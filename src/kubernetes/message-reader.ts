@@ -1,11 +1,10 @@
 import { WardenError } from '../errors.ts';
-import { BYTES, type Cursor, readBytes, readFields, readInt64, readUnsigned, skipValue, VARINT } from '../mvcc/protobuf.ts';
+import { BYTES, type Cursor, FIXED64, readBytes, readFields, readInt64, readUnsigned, skipValue, VARINT } from '../mvcc/protobuf.ts';
 import type { Field, Message } from './fields.ts';
 import { MAX_DEPTH, objectOf } from './json.ts';
 import { jsonOf, SPECIAL_FORMS, type Value } from './special-forms.ts';
 import type { Json } from './types.ts';
 
-const FIXED64 = 1;
 const WIRE_TYPES = { string: BYTES, bool: VARINT, int: VARINT, double: FIXED64, bytes: BYTES, message: BYTES } as const;
 const ZEROS = { string: '', bool: false, int: 0, double: 0, bytes: '', message: null } as const;
 /** A value could consist entirely of damaged messages, and throwing errors is slow. */

@@ -2,9 +2,7 @@
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import type { ClusterState, Plan } from './planner/types.ts';
 import type { StepContext } from './steps/step-context.ts';
-
-/** The round waits as long for another process's defragmentation as for its own before it considers it overdue. */
-const OVERDUE_FACTOR = 3;
+import { OVERDUE_FACTOR } from './steps/defrag.ts';
 
 export class RoundWaits {
   readonly #timings: StepContext['timings'];

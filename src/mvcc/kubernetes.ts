@@ -7,7 +7,7 @@ const KEY_PREFIXES = ['/registry/', '/kubernetes.io/', '/openshift.io/'].map((pr
 const SLASH = 0x2f;
 /** API servers put this prefix on values that are encrypted at rest (apiserver/pkg/storage/value). */
 const ENCRYPTED_PREFIX = Buffer.from('k8s:enc:');
-const COMPACT_KEY = Buffer.from('compact_rev_key');
+export const COMPACT_KEY = Buffer.from('compact_rev_key');
 
 /** Checks the bytes from `from` to `to` without creating a view, for passes over all records. */
 export function isKubernetesKey(bytes: Uint8Array, from: number, to: number): boolean {

@@ -8,7 +8,7 @@ import { notEtcd } from './errors.ts';
 
 export const VARINT = 0;
 export const BYTES = 2;
-const FIXED64 = 1;
+export const FIXED64 = 1;
 const FIXED32 = 5;
 
 const MAX_FIELD = 2 ** 29 - 1;

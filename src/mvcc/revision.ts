@@ -11,7 +11,8 @@ export interface Revision {
   readonly tombstone: boolean;
 }
 
-const REVISION_LENGTH = 17;
+/** The length of an encoded revision. A tombstone is one byte longer. */
+export const REVISION_LENGTH = 17;
 const SEPARATOR = 0x5f;
 const TOMBSTONE = 0x74;
 

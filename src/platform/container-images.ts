@@ -6,6 +6,7 @@ import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'no
 import { join } from 'node:path';
 import { isWithin } from '../data-dir/mounts.ts';
 import { runBinary } from '../util/run-binary.ts';
+import { tryParseJson } from '../util/fallback.ts';
 import { exists, readText } from './instances/files.ts';
 import { readKubeletSockets } from './start/kubelet.ts';
 
@@ -115,10 +116,7 @@ async function listStoredLayers(name: string, root: string): Promise<string[]> {
 }
 
 async function readList<Item>(path: string): Promise<readonly Item[]> {
-  try {
-    const list: unknown = JSON.parse(await readFile(path, 'utf8'));
-    return Array.isArray(list) ? (list as Item[]) : [];
-  } catch {
-    return [];
-  }
+  const text = await readFile(path, 'utf8').catch(() => '');
+  const list = tryParseJson(text);
+  return Array.isArray(list) ? (list as Item[]) : [];
 }

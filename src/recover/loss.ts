@@ -1,6 +1,6 @@
 /** Collects the histories that a rebuild gives up. Changes nothing. */
 import type { DataPaths } from '../data-dir/data-dir.ts';
-import type { History, Omission, OtherHistory } from '../restore/loss/account/types.ts';
+import type { Omission } from '../restore/loss/account/types.ts';
 import { compareCopies } from '../restore/loss/compare.ts';
 import { memberCopyOf, readDiskCopy, unreadableCopy, withHistory } from '../restore/loss/copies.ts';
 import { isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from '../restore/loss/source.ts';
@@ -13,19 +13,13 @@ import type { OldCluster, OldMember } from './decide/types.ts';
 import type { LocalMember } from './host/types.ts';
 import type { AddressProbe } from './old-cluster.ts';
 import type { Situation } from './situation.ts';
+import type { Histories } from './decide/pods/types.ts';
 
 const V2_LOSS: Omission = {
   certainty: 'lost',
   message:
     'ALL DATA OF THE v2 API, which only the old data directory keeps. If an old member still responds, save it first: `curl ENDPOINT/v2/keys?recursive=true`',
 };
-
-/** The arguments of `accountOf`. They are plain JSON. */
-export interface Histories {
-  readonly kept: History;
-  readonly others: readonly OtherHistory[];
-  readonly omissions: readonly Omission[];
-}
 
 export interface RebuildScope {
   readonly member: LocalMember;

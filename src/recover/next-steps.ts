@@ -5,6 +5,7 @@ import { restartCaches } from '../restore/plan/steps.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
 import { command } from '../util/quote.ts';
+import { shortList } from '../util/plural.ts';
 import { locationOf, othersOf } from './decide/members.ts';
 import { hasApiServer } from './decide/order.ts';
 import type { OldMember } from './decide/types.ts';
@@ -127,7 +128,7 @@ function evictionSteps(journal: RebuildJournal, health: Health | undefined): Ste
 
 /** JSON has all names. */
 export function namesText(names: readonly string[]): string {
-  return `${names.slice(0, MAX_NAMES).join(', ')}${names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''}`;
+  return shortList(names, MAX_NAMES);
 }
 
 function endpointSteps(

@@ -13,6 +13,7 @@ import { parseInitialCluster } from '../restore/build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
 import type { MemberResponse } from '../backup/succession/member-responses.ts';
 import { maxOf } from '../util/values.ts';
+import { EMPTY_REVISION } from '../restore/loss/account/account.ts';
 import type { RecoverContext } from './context.ts';
 import { othersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
@@ -20,9 +21,6 @@ import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { AddressProbe, type Reads, type Recorded } from './old-cluster.ts';
-
-/** An etcd without data starts at this revision. */
-const EMPTY_REVISION = 1n;
 
 export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;

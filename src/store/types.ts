@@ -49,6 +49,10 @@ export interface CallOptions {
   readonly signal: AbortSignal;
 }
 
+export interface GetOptions extends StoreReadOptions {
+  readonly maxLength?: number;
+}
+
 export interface UploadOptions extends CallOptions {
   /** Called with the number of bytes uploaded so far. */
   readonly onProgress?: (bytes: number) => void;
@@ -126,7 +130,7 @@ export interface Versions {
 }
 
 export interface StoreReadOptions extends CallOptions {
-  readonly range?: Range;
+  readonly range?: Range | undefined;
   /** Defaults to the current version. */
   readonly version?: string | undefined;
 }
@@ -157,7 +161,7 @@ export interface Store {
   /** Writes a large object from a spool that may still grow. @throws WardenError `object-exists` */
   upload(key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject>;
   /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
-  get(key: string, options: StoreReadOptions & { readonly maxLength?: number }): Promise<Buffer>;
+  get(key: string, options: GetOptions): Promise<Buffer>;
   /** Like `get`, but for objects of any size. */
   stream(key: string, options: StoreReadOptions): AsyncIterable<Buffer>;
   /** Undefined when the object does not exist. */

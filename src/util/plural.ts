@@ -19,3 +19,9 @@ export function times(number: number): string {
 export function listText(words: readonly string[]): string {
   return words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
 }
+
+/** Returns `m1, m2 and 3 more`. */
+export function shortList(words: readonly string[], max: number): string {
+  const shown = words.slice(0, max).join(', ');
+  return words.length > max ? `${shown} and ${words.length - max} more` : shown;
+}

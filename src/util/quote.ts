@@ -31,3 +31,7 @@ function inQuotes(text: string): string {
 function octal(character: string): string {
   return [...Buffer.from(character)].map((byte) => `\\0${byte.toString(8).padStart(3, '0')}`).join('');
 }
+
+export function optionalFlag(flag: string, value: string | undefined): string[] {
+  return value === undefined ? [] : [flag, value];
+}

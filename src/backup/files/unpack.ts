@@ -10,6 +10,7 @@ import type { TarEntry } from '../../archive/tar.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { ignoreErrno } from '../../util/errno.ts';
+import { shortList } from '../../util/plural.ts';
 import { READ_LIMITS } from './read.ts';
 
 export type FileEntry = TarEntry & { readonly content: Buffer };
@@ -126,9 +127,8 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
     present.push(join(root, name));
   }
   if (force || present.length === 0) return;
-  const more = present.length > MAX_LISTED_FILES ? ` and ${present.length - MAX_LISTED_FILES} more` : '';
   throw refusal(
-    `these files exist: ${present.slice(0, MAX_LISTED_FILES).join(', ')}${more}`,
+    `these files exist: ${shortList(present, MAX_LISTED_FILES)}`,
     'nothing was written; specify an empty directory, or overwrite the files with --force',
   );
 }

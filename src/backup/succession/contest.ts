@@ -33,8 +33,8 @@ export async function probeKeptQuorum(
   { signal, now }: Pick<StoresContext, 'signal' | 'now'>,
 ): Promise<boolean | undefined> {
   const voters = oldVotersAmong(memberResponses, succession);
-  const majority = majority(succession.voters);
-  if (voters.length < majority || !voters.some(mayHaveLeader)) return false;
+  const needed = majority(succession.voters);
+  if (voters.length < needed || !voters.some(mayHaveLeader)) return false;
   const successor = memberResponses.find(({ clusterId }) => clusterId === succession.successor);
   const [reference, ...clocks] = await Promise.all(
     [successor, ...voters].map(async (each) => each && fetchMemberClock(access, each.endpoint, signal)),
@@ -43,8 +43,8 @@ export async function probeKeptQuorum(
   const ageMs = Math.max((reference?.nowMs ?? now().getTime()) - Date.parse(succession.time), reference?.uptimeMs ?? -Infinity);
   if (ageMs < -MARGIN_MS) return undefined;
   const running = clocks.filter((clock) => clock !== undefined && clock.uptimeMs > ageMs + MARGIN_MS).length;
-  if (running >= majority) return true;
-  return running + clocks.filter((clock) => clock === undefined).length >= majority ? undefined : false;
+  if (running >= needed) return true;
+  return running + clocks.filter((clock) => clock === undefined).length >= needed ? undefined : false;
 }
 
 /**

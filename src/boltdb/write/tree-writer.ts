@@ -5,6 +5,7 @@
 import { WardenError } from '../../errors.ts';
 import type { ByteOrder } from '../byte-order.ts';
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../page.ts';
+import { MAX_KEY_LENGTH } from '../strict.ts';
 import type { Blocks } from './blocks.ts';
 import { bucketHeader, inlineBucket, leafLength, writeHeader } from './page-encoding.ts';
 import type { NewEntry } from './sink.ts';
@@ -15,8 +16,7 @@ import type { NewEntry } from './sink.ts';
  */
 export const FILL = 0.9;
 
-/** bucket.go, `MaxKeySize` and `MaxValueSize`. */
-const MAX_KEY_LENGTH = 32_768;
+/** bucket.go, `MaxValueSize`. */
 const MAX_VALUE_LENGTH = 2 ** 31 - 2;
 
 /** No branch or leaf page may have 0xffff elements (node.go, `write`), because that count has a special meaning in a freelist. */

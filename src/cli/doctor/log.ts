@@ -8,7 +8,7 @@ import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../doctor/advice/commands.ts';
 import { findingJson } from '../../doctor/json.ts';
 import { causeOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
-import { diskClaim, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';
+import { diskClaim, isoSecond, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';
 import { type LogReport, readLog } from '../../doctor/log/read.ts';
 import { reasonOf } from '../../doctor/log/election-reasons.ts';
 import type { Names } from '../../doctor/log/names.ts';
@@ -142,7 +142,7 @@ function logText(report: LogReport): Text {
 
 function periodText({ startMs, endMs, lines }: LogReport): string {
   if (startMs === undefined || endMs === undefined) return count(lines, 'line');
-  return `${formatTime(startMs)} to ${formatTime(endMs)} (${formatDurationShort(endMs - startMs)}), ${count(lines, 'line')}`;
+  return `${isoSecond(startMs)} to ${isoSecond(endMs)} (${formatDurationShort(endMs - startMs)}), ${count(lines, 'line')}`;
 }
 
 function electionsText({ names, members, startMs = 0, endMs = 0, findings, elections, gaps }: LogReport): Text {
@@ -191,7 +191,7 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
 
 function columnsFor(names: Names): readonly Column<Election>[] {
   return [
-    { title: 'TIME', value: ({ timeMs }) => (timeMs === undefined ? undefined : formatTime(timeMs)) },
+    { title: 'TIME', value: ({ timeMs }) => (timeMs === undefined ? undefined : isoSecond(timeMs)) },
     { title: 'TERM', type: 'number', spare: 1, value: 'term' },
     { title: 'FROM', value: ({ from }) => (from === '' ? undefined : names.label(from)) },
     { title: 'TO', value: ({ to }) => names.label(to) },
@@ -204,10 +204,6 @@ function columnsFor(names: Names): readonly Column<Election>[] {
 function gapText({ leaderlessMs }: Election): string | undefined {
   if (leaderlessMs === undefined) return undefined;
   return leaderlessMs === 0 ? '<1s' : formatDurationShort(leaderlessMs);
-}
-
-function formatTime(ms: number): string {
-  return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
 }
 
 function isoTime(ms: number | undefined): string | null {

@@ -2,6 +2,7 @@
 import type { RecoveryWindowJson } from '../../changes/recovery-window.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
+import { count } from '../../util/plural.ts';
 import type { RecordingFacts } from './facts.ts';
 
 /** The lag that is tolerated on top of `changes.every`. */
@@ -24,7 +25,7 @@ export function evaluateGaps(window: RecoveryWindowJson | undefined, keepMs: num
   const gaps = window.gaps.filter(({ before, reason }) => reason !== 'other-history' && Date.parse(before.time) >= nowMs - keepMs);
   const last = gaps.at(-1);
   if (last === undefined) return [];
-  const more = gaps.length > 1 ? `, or in ${gaps.length - 1} earlier ${gaps.length === 2 ? 'gap' : 'gaps'}` : '';
+  const more = gaps.length > 1 ? `, or in ${count(gaps.length - 1, 'earlier gap')}` : '';
   return [
     { code: 'changes-gap', measured: `point-in-time recovery is not possible between ${last.after.time} and ${last.before.time}${more}` },
   ];

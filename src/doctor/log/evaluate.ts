@@ -271,7 +271,7 @@ function count(number: number, noun: string): string {
   return plural(number, `one ${noun}`, `${number} ${noun}s`);
 }
 
-function isoSecond(ms: number): string {
+export function isoSecond(ms: number): string {
   return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
 }
 

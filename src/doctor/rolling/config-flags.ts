@@ -2,6 +2,7 @@
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { ETCD_ONLY, type FlagsFor } from '../advice/commands.ts';
+import { optionalFlag } from '../../util/quote.ts';
 import { storeFlags } from './store-flags.ts';
 
 export function configFlagsOf({ file, clusters, stores }: Pick<Config, 'file' | 'clusters' | 'stores'>, cluster: ClusterConfig): FlagsFor {
@@ -60,8 +61,4 @@ function accessFlags({ endpoints, tls, user, password }: ClusterConfig): string[
     ...optionalFlag('--user', user),
     ...optionalFlag('--password-file', passwordFile),
   ];
-}
-
-function optionalFlag(flag: string, value: string | undefined): string[] {
-  return value === undefined ? [] : [flag, value];
 }

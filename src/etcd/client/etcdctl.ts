@@ -1,4 +1,4 @@
-import { command } from '../../util/quote.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
 import type { ClusterAccess } from '../types.ts';
 
 type ConnectionSettings = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
@@ -23,7 +23,6 @@ export function redactUser<T extends string | undefined>(user: T): T | string {
 }
 
 export function etcdctlFlags({ endpoints, tls = {}, user }: ConnectionSettings): string[] {
-  const optionalFlag = (flag: string, value: string | undefined): string[] => (value === undefined ? [] : [flag, value]);
   return [
     `--endpoints=${endpoints.join(',')}`,
     ...optionalFlag('--cacert', tls.caFile),

@@ -45,9 +45,7 @@ export function advertises({ clientUrls }: ListedMember, endpoint: string): bool
 
 /** Opens a new connection for each call. */
 async function fetchMemberId(access: ClusterAccess, endpoint: string, signal: AbortSignal | undefined): Promise<bigint | undefined> {
-  try {
-    return (await withMember(access, endpoint, (client) => client.status(signal))).memberId;
-  } catch {
-    return undefined; // it responded a moment ago, so leave the decision to the next probe
-  }
+  // The member responded a moment ago, so a failure leaves the decision to the next probe.
+  const status = await withMember(access, endpoint, (client) => client.status(signal)).catch(() => undefined);
+  return status?.memberId;
 }

@@ -13,6 +13,8 @@ import { hex } from '../ids.ts';
 import { LEASE_TTL } from '../transport/lease-ttl.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 import { withTimeout } from '../../util/timeouts.ts';
+import { tryParseJson } from '../../util/fallback.ts';
+import { isRecord } from '../../util/values.ts';
 
 /** The value of the key, readable with etcdctl. */
 export interface Holder {
@@ -299,21 +301,16 @@ function newLeaseId(): bigint {
 }
 
 function parseHolder(text: string): StoredHolder {
-  try {
-    const value: unknown = JSON.parse(text);
-    if (typeof value === 'object' && value !== null && 'holder' in value && typeof value.holder === 'string') {
-      const { purpose, since, cluster } = value as { purpose?: unknown; since?: unknown; cluster?: unknown };
-      return {
-        holder: value.holder,
-        purpose: typeof purpose === 'string' ? purpose : '',
-        since: typeof since === 'string' ? since : '',
-        cluster: typeof cluster === 'string' ? cluster : undefined,
-      };
-    }
-  } catch {
-    // The key was written manually.
-  }
-  return { holder: text.slice(0, 100) || UNKNOWN_HOLDER.holder, purpose: '', since: '' };
+  const value = tryParseJson(text);
+  const { holder, purpose, since, cluster } = isRecord(value) ? value : {};
+  // The key may have been written manually.
+  if (typeof holder !== 'string') return { holder: text.slice(0, 100) || UNKNOWN_HOLDER.holder, purpose: '', since: '' };
+  return {
+    holder,
+    purpose: typeof purpose === 'string' ? purpose : '',
+    since: typeof since === 'string' ? since : '',
+    cluster: typeof cluster === 'string' ? cluster : undefined,
+  };
 }
 
 /** For example `host pid 12 (backup of a) since 2026-…`. Omits the random suffixes that only make holders unique. */

@@ -1,7 +1,7 @@
 /** Renders clusters as table rows, for a page with hundreds of clusters. */
 import { formatBytes } from '../../util/units.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { html, name, type Html } from './html.ts';
+import { html, type Html, name, tableContent } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster } from './model.ts';
 import { ago, formatSpan } from './times.ts';
@@ -13,21 +13,10 @@ export interface ClusterEntry {
 }
 
 export function clusterTable(entries: readonly ClusterEntry[], nowMs: number): Html {
+  const titles = ['Cluster', 'Newest backup', 'Too old after', 'Backups', 'Size', 'Verified', 'Restore drill'];
+  const rows = entries.map((each) => row(each, nowMs));
   return html`<table class="many">
-    <thead>
-      <tr>
-        <th scope="col">Cluster</th>
-        <th scope="col">Newest backup</th>
-        <th scope="col">Too old after</th>
-        <th scope="col">Backups</th>
-        <th scope="col">Size</th>
-        <th scope="col">Verified</th>
-        <th scope="col">Restore drill</th>
-      </tr>
-    </thead>
-    <tbody>
-      ${entries.map((each) => row(each, nowMs))}
-    </tbody>
+    ${tableContent(titles, rows)}
   </table>`;
 }
 

@@ -5,7 +5,7 @@ import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
 import { findingList } from './findings.ts';
 import { protectionOf } from './summary.ts';
-import { html, name, type Content, type Html } from './html.ts';
+import { type Content, html, type Html, name, tableContent } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
 import { timeline } from './timeline.ts';
@@ -131,17 +131,7 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
       <caption>
         Stores
       </caption>
-      <thead>
-        <tr>
-          <th scope="col">Store</th>
-          <th scope="col">Backups</th>
-          <th scope="col">Size</th>
-          <th scope="col">Newest</th>
-        </tr>
-      </thead>
-      <tbody>
-        ${rows}
-      </tbody>
+      ${tableContent(['Store', 'Backups', 'Size', 'Newest'], rows)}
     </table>
   </section>`;
 }

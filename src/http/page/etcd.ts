@@ -1,7 +1,7 @@
 /** Renders the members of a cluster, and their database size against the quota. */
 import { count, plural, times } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
-import { html, name, type Html } from './html.ts';
+import { html, type Html, name, tableContent } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
 import { exactly, formatSpan } from './times.ts';
 import { percent, capitalize } from './text.ts';
@@ -35,17 +35,7 @@ function memberTable(members: readonly PageMember[]): Html {
     <caption>
       etcd members
     </caption>
-    <thead>
-      <tr>
-        <th scope="col">Member</th>
-        <th scope="col">Role</th>
-        <th scope="col">Version</th>
-        <th scope="col">Size</th>
-      </tr>
-    </thead>
-    <tbody>
-      ${rows}
-    </tbody>
+    ${tableContent(['Member', 'Role', 'Version', 'Size'], rows)}
   </table>`;
 }
 

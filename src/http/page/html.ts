@@ -31,6 +31,18 @@ export function html(strings: TemplateStringsArray, ...values: readonly Content[
   return new Html(markup);
 }
 
+/** The head and the body of a table. */
+export function tableContent(titles: readonly string[], rows: readonly Html[]): Html {
+  return html`<thead>
+      <tr>
+        ${titles.map((title) => html`<th scope="col">${title}</th> `)}
+      </tr>
+    </thead>
+    <tbody>
+      ${rows}
+    </tbody>`;
+}
+
 function markupOf(value: Content): string {
   if (value instanceof Html) return value.markup;
   if (typeof value === 'string') return escapeText(value);

@@ -5,6 +5,7 @@
 import { WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import type { KeyRevision } from '../types.ts';
+import { REVISION_LENGTH } from '../../mvcc/revision.ts';
 import { readVarint, type VarintCursor } from './varint.ts';
 
 export const INDEX_VERSION = 1;
@@ -178,9 +179,6 @@ function readKey(cursor: VarintCursor, previous: Buffer): Buffer | undefined {
 
 /** The maximum size of a record excluding key and value. Allows for fields that future etcd releases add. */
 const MAX_OVERHEAD = 2 ** 20;
-
-/** The length of an encoded revision. A tombstone is one byte longer. */
-const REVISION_LENGTH = 17;
 
 function readRevision(cursor: VarintCursor, keyLength: number, plainBytes: number): LocatedRevision | undefined {
   const flags = cursor.bytes[cursor.at];

@@ -5,6 +5,7 @@
 import { createDecipheriv } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 import { orUndefined } from '../../util/fallback.ts';
+import { startsWith } from '../../util/values.ts';
 import type { Provider } from './configuration.ts';
 
 const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16, 24, 16];
@@ -52,7 +53,3 @@ const OPEN: Readonly<Record<'aesgcm' | 'aescbc' | 'secretbox', (secret: Buffer, 
     return Buffer.from(xsalsa20poly1305(secret, sealed.subarray(0, SECRETBOX_NONCE)).decrypt(sealed.subarray(SECRETBOX_NONCE)));
   },
 };
-
-export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
-}

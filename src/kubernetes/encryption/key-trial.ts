@@ -5,8 +5,9 @@
 import type { NeededKey } from '../../format/types.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
+import { startsWith } from '../../util/values.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
-import { decrypt, isObject, prefixOf, startsWith } from './decrypt.ts';
+import { decrypt, isObject, prefixOf } from './decrypt.ts';
 import { ResourceNames } from './resource-of-key.ts';
 import { Sampler } from './sampler.ts';
 

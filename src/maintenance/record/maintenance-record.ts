@@ -4,7 +4,6 @@
  * in the state directory, because etcd rejects writes under NOSPACE. It only spaces steps out, predicts their duration
  * and dates revisions, so a problem with the record never stops a round.
  */
-import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -15,6 +14,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { MaintenanceHistory } from '../planner/types.ts';
 import { ignoreErrno } from '../../util/errno.ts';
+import { readFileHead } from '../../data-dir/files.ts';
 import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
 import { merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
 
@@ -172,12 +172,6 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
 
 /** Reads one byte more than the maximum record size. @returns undefined if there is no file */
 async function readRecordFile(path: string): Promise<string | undefined> {
-  const file = await open(path).catch(ignoreErrno('ENOENT'));
-  if (file === undefined) return undefined;
-  try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_RECORD_BYTES + 1), 0, MAX_RECORD_BYTES + 1, 0);
-    return buffer.toString('utf8', 0, bytesRead);
-  } finally {
-    await file.close();
-  }
+  const head = await readFileHead(path, MAX_RECORD_BYTES + 1).catch(ignoreErrno('ENOENT'));
+  return head?.toString();
 }

@@ -20,8 +20,8 @@ import { upstreamMessage } from '../../etcd/error-causes.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 
-/** A defragmentation is overdue after this many times its predicted time. */
-const OVERDUE_FACTOR = 3;
+/** A defragmentation is overdue after this many times its predicted time, whichever process started it. */
+export const OVERDUE_FACTOR = 3;
 /** A member that copies its database in the background harms nobody, so the call may take this many times longer than a pause. */
 const BACKGROUND_FACTOR = 30;
 /** The file must shrink by this share of the expected gain. Clients may write in the meantime, and new pages are not filled completely. */

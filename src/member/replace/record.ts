@@ -12,6 +12,8 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { hex } from '../../etcd/ids.ts';
 import { replaceSmallFile } from '../../store/local/small-file.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { tryParseJson } from '../../util/fallback.ts';
+import { isRecord } from '../../util/values.ts';
 import type { ReplaceRecord } from './types.ts';
 
 export interface ReplaceRecordStore {
@@ -100,16 +102,13 @@ export function encodeReplaceRecord(record: ReplaceRecord): string {
 
 export function decodeReplaceRecord(text: string): ReplaceRecord | undefined {
   if (text.length > MAX_RECORD_LENGTH) return undefined;
-  try {
-    const found = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    const { name, clusterId, oldId, peerUrls, clientUrls, learner, since } = found;
-    if (typeof name !== 'string' || typeof since !== 'string' || Number.isNaN(Date.parse(since)) || typeof learner !== 'boolean')
-      return undefined;
-    if (!isStringArray(peerUrls) || !isStringArray(clientUrls) || !isId(clusterId) || !isId(oldId)) return undefined;
-    return { name, clusterId: BigInt(`0x${clusterId}`), oldId: BigInt(`0x${oldId}`), peerUrls, clientUrls, learner, since };
-  } catch {
+  const found = tryParseJson(text);
+  if (!isRecord(found)) return undefined;
+  const { name, clusterId, oldId, peerUrls, clientUrls, learner, since } = found;
+  if (typeof name !== 'string' || typeof since !== 'string' || Number.isNaN(Date.parse(since)) || typeof learner !== 'boolean')
     return undefined;
-  }
+  if (!isStringArray(peerUrls) || !isStringArray(clientUrls) || !isId(clusterId) || !isId(oldId)) return undefined;
+  return { name, clusterId: BigInt(`0x${clusterId}`), oldId: BigInt(`0x${oldId}`), peerUrls, clientUrls, learner, since };
 }
 
 function isStringArray(value: unknown): value is readonly string[] {

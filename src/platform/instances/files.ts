@@ -1,10 +1,11 @@
 /** Reads the files that describe instances. Any of them can be missing or unreadable, which is not an error. */
-import { open, readdir, stat } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
 import { isWithin } from '../../data-dir/mounts.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import type { FileView } from './types.ts';
 
 /** Units, manifests and configuration files have a few KiB. */
@@ -18,15 +19,8 @@ export async function readText(path: string): Promise<string | undefined> {
   if (stats === undefined || stats.size > MAX_FILE_BYTES || stats.isFIFO()) return undefined;
   // A masked unit is /dev/null. Reading another device, such as the terminal behind /dev/stdin, may never end.
   if (stats.isCharacterDevice()) return '';
-  const file = await open(path).catch(() => undefined);
-  try {
-    const bytes = await file?.readFile();
-    return bytes && toUtf8(bytes).toString();
-  } catch {
-    return undefined;
-  } finally {
-    await file?.close();
-  }
+  const bytes = await readFile(path).catch(() => undefined);
+  return bytes && orUndefined(() => toUtf8(bytes).toString());
 }
 
 export async function listNames(directory: string): Promise<string[]> {

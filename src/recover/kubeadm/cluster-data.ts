@@ -3,7 +3,7 @@ import type { Bolt } from '../../boltdb/bolt.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import type { EncryptionConfiguration } from '../../kubernetes/encryption/configuration.ts';
-import { decrypt, prefixOf, startsWith } from '../../kubernetes/encryption/decrypt.ts';
+import { decrypt, prefixOf } from '../../kubernetes/encryption/decrypt.ts';
 import { KeyTrial } from '../../kubernetes/encryption/key-trial.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap } from '../../kubernetes/objects.ts';
@@ -12,6 +12,7 @@ import { keyOf, valueOf } from '../../mvcc/key-value.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { liveRecords } from '../../mvcc/state.ts';
+import { startsWith } from '../../util/values.ts';
 
 /** Each is a namespace, a ConfigMap, and a field of its data. */
 const WANTED = {

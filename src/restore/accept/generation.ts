@@ -9,7 +9,6 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import type { Acceptance } from '../../format/types.ts';
 import type { LossAccount } from '../loss/account/types.ts';
@@ -17,7 +16,7 @@ import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData 
 import { withStores } from '../../store/stores.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { detectNewHistory, type NewHistory } from '../../backup/take/running-cluster.ts';
-import { probeGeneration } from '../../changes/own-generation.ts';
+import { type ProbedCluster, probeGeneration } from '../../changes/own-generation.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 
@@ -40,14 +39,10 @@ export type AcceptancePlan =
   | ({ readonly kind: 'stored'; readonly uncertainIds: readonly string[] } & Recording)
   | { readonly kind: 'nothing'; readonly probeFailure: Error | undefined };
 
-interface Running {
-  readonly view: ClusterView;
-  readonly access: ClusterAccess;
-}
-
 type Probe =
   /** `next` is the history that the next backup will start, if that is not accepted. */
-  ({ readonly kind: 'running'; readonly next: NewHistory | undefined } & Running) | { readonly kind: 'unknown'; readonly failure?: Error };
+  | ({ readonly kind: 'running'; readonly next: NewHistory | undefined } & ProbedCluster)
+  | { readonly kind: 'unknown'; readonly failure?: Error };
 
 /** @throws WardenError `nothing-found` without a backup */
 export function newestGenerationOf(catalog: Catalog): Generation {
@@ -136,7 +131,7 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
 }
 
 /** A cluster that was rolled back to a state after its newest backup still continues that backup. */
-async function planRollbackInChangeLog(request: AcceptanceRequest, running: Running, context: JobContext): Promise<AcceptancePlan> {
+async function planRollbackInChangeLog(request: AcceptanceRequest, running: ProbedCluster, context: JobContext): Promise<AcceptancePlan> {
   const { catalog } = request;
   const nothing = { kind: 'nothing', probeFailure: undefined } as const;
   const clusterId = hex(running.view.clusterId);
@@ -147,7 +142,7 @@ async function planRollbackInChangeLog(request: AcceptanceRequest, running: Runn
   return runningPlanOf(request, { clusterId, reason: 'it does not continue the change log' }, loss);
 }
 
-function readLoss(stores: ListedStores, { view, access }: Running, context: JobContext): Promise<LossAccount> {
+function readLoss(stores: ListedStores, { view, access }: ProbedCluster, context: JobContext): Promise<LossAccount> {
   return withStoredData(stores, context, (stored) => readRunningLoss(stored, view, access, context.signal));
 }
 

@@ -2,6 +2,7 @@
 import { prefixOf } from '../../inspect/summary.ts';
 import { OPENSHIFT_KUBERNETES, resourceOfKey, resourceOfDefaultKey, REGISTRY } from '../../kubernetes/resources.ts';
 import type { Resource } from '../../kubernetes/types.ts';
+import { COMPACT_KEY } from '../../mvcc/kubernetes.ts';
 
 /** `gone`: exists now, but not after the restore. `back`: was deleted and will reappear. `changed`: reverts to its older state. */
 export const RESTORE_EFFECTS = ['gone', 'back', 'changed'] as const;
@@ -52,7 +53,6 @@ const SEPARATOR = Buffer.from('/');
 const MAX_GROUPS = 10_000;
 /** This many names take 20 MiB. */
 const MAX_NAMES = 100_000;
-const COMPACTIONS = Buffer.from('compact_rev_key');
 
 export function resourceName({ plural, group }: Pick<Resource, 'plural' | 'group'>): string {
   return group === '' ? plural : `${plural}.${group}`;
@@ -163,7 +163,7 @@ function volatileKindOf(
   if (resource === 'leases.coordination.k8s.io') return 'leases';
   // A kubelet updates its node's status every few minutes.
   if (resource === 'nodes' && effect === 'changed') return 'node-status';
-  if (key.equals(COMPACTIONS)) return 'compactions';
+  if (key.equals(COMPACT_KEY)) return 'compactions';
   return expires || API_SERVER_LEASES.test(key.toString('latin1')) ? 'expiring-keys' : undefined;
 }
 

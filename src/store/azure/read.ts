@@ -8,7 +8,7 @@ import { WardenError } from '../../errors.ts';
 import { timeoutError } from '../../util/timeouts.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
 import { release } from '../release-buffer.ts';
-import type { CallOptions, Range } from '../types.ts';
+import type { GetOptions } from '../types.ts';
 import { CallFault, truncatedResponseError } from '../calls.ts';
 import type { Container } from './container.ts';
 
@@ -21,14 +21,8 @@ interface Chunk {
   readonly etag: string | undefined;
 }
 
-export interface ReadOptions extends CallOptions {
-  readonly range?: Range | undefined;
-  readonly maxLength?: number | undefined;
-  readonly version?: string | undefined;
-}
-
 /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
-export async function* readBlob(container: Container, key: string, options: ReadOptions): AsyncGenerator<Buffer> {
+export async function* readBlob(container: Container, key: string, options: GetOptions): AsyncGenerator<Buffer> {
   const { range, version, maxLength = Infinity } = options;
   const name = container.nameOf(key); // rejects an invalid key even for an empty range
   const start = range?.offset ?? 0;

@@ -5,6 +5,7 @@ import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
+import { succeeds } from '../../util/waiting.ts';
 
 /**
  * Creates the directories for an object and assigns them to the owner of the store. The root must already exist,
@@ -30,11 +31,8 @@ export async function createParentDirectories(root: string, key: string): Promis
 /** This is best effort, because an empty directory does no harm. */
 export async function removeEmptyDirectories(root: string, directory: string): Promise<void> {
   for (let at = directory; at.startsWith(`${root}/`); at = dirname(at)) {
-    try {
-      await rmdir(at);
-    } catch {
-      return;
-    }
+    const isRemoved = await succeeds(rmdir(at));
+    if (!isRemoved) return;
   }
 }
 
@@ -62,7 +60,7 @@ export async function syncDirectory(directory: string): Promise<boolean> {
     await handle.sync();
     return true;
   } catch (error) {
-    if (UNSUPPORTED.some((code) => isErrno(error, code))) return false;
+    if (isErrno(error, ...UNSUPPORTED)) return false;
     throw error;
   } finally {
     await handle.close();

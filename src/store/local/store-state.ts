@@ -58,11 +58,8 @@ export function openStoreState(stateDir: string, path: string): StoreStateFile {
       }
     },
     async write(state) {
-      try {
-        await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...state })}\n`, { synced: true });
-      } catch {
-        // A full or read-only disk must not stop backups.
-      }
+      // A full or read-only disk must not stop backups.
+      await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...state })}\n`, { synced: true }).catch(() => undefined);
     },
     forget: () => rm(file, { force: true }),
     async isNew(message) {

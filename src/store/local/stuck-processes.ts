@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { refused } from '../../errors.ts';
 import { wait } from '../../util/waiting.ts';
 import { isAbandoned } from '../temporary-files.ts';
+import { tryParseJson } from '../../util/fallback.ts';
+import { isRecord } from '../../util/values.ts';
 import { replaceSmallFile } from './small-file.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
@@ -109,12 +111,9 @@ function directoryOf(stateDir: string): string {
 }
 
 function decode(text: string): StuckProcess | undefined {
-  try {
-    const value = JSON.parse(text) as Partial<StuckProcess> & { readonly schema?: unknown };
-    const { schema, pid, verb, cluster, stores, sinceMs } = value;
-    const isKnown = schema === SCHEMA && Array.isArray(stores) && typeof pid === 'number' && typeof sinceMs === 'number';
-    return isKnown && typeof verb === 'string' && typeof cluster === 'string' ? { pid, verb, cluster, stores, sinceMs } : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(text);
+  if (!isRecord(value)) return undefined;
+  const { schema, pid, verb, cluster, stores, sinceMs } = value as Partial<StuckProcess> & { readonly schema?: unknown };
+  const isKnown = schema === SCHEMA && Array.isArray(stores) && typeof pid === 'number' && typeof sinceMs === 'number';
+  return isKnown && typeof verb === 'string' && typeof cluster === 'string' ? { pid, verb, cluster, stores, sinceMs } : undefined;
 }

@@ -4,7 +4,7 @@ import { GetObjectCommand, type GetObjectCommandOutput } from '@aws-sdk/client-s
 import { asError, WardenError } from '../../errors.ts';
 import { timeoutError } from '../../util/timeouts.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
-import type { CallOptions, Range } from '../types.ts';
+import type { GetOptions } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault, truncatedResponseError } from '../calls.ts';
 import { diagnose } from './faults.ts';
@@ -24,14 +24,8 @@ interface ReadState {
   etag: string | undefined;
 }
 
-export interface ReadOptions extends CallOptions {
-  readonly range?: Range | undefined;
-  readonly maxLength?: number | undefined;
-  readonly version?: string | undefined;
-}
-
 /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
-export async function* readObject(bucket: Bucket, key: string, options: ReadOptions): AsyncGenerator<Buffer> {
+export async function* readObject(bucket: Bucket, key: string, options: GetOptions): AsyncGenerator<Buffer> {
   const { range, version, maxLength = Infinity } = options;
   const start = range?.offset ?? 0;
   const state: ReadState = { key, version, at: start, end: range === undefined ? undefined : start + range.length, etag: undefined };

@@ -2,7 +2,7 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import { sourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
-import { count } from '../../../util/plural.ts';
+import { count, shortList } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
@@ -207,7 +207,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
           notOwned > 0 &&
             `the owner of ${count(notOwned, 'file or directory', 'files and directories')} could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
-            `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options.keepSetuid === true ? '' : ', or export the files with --keep-setuid'}`,
+            `saved without their setuid and setgid bits: ${shortList(withoutSetuid, MAX_LISTED_NAMES)}. Check that you need these bits, then add them with chmod${options.keepSetuid === true ? '' : ', or export the files with --keep-setuid'}`,
           'compare the files with those on the host before you copy them into place: some are specific to one host',
         ],
       };
@@ -217,8 +217,3 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
 }
 
 const MAX_LISTED_NAMES = 10;
-
-function abbreviatedList(names: readonly string[]): string {
-  const more = names.length - MAX_LISTED_NAMES;
-  return `${names.slice(0, MAX_LISTED_NAMES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
-}

@@ -1,7 +1,8 @@
 import { findBackup } from '../../../catalog/find.ts';
-import { FACT_EXIT_CODES, factResult, factContext } from '../../facts.ts';
+import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { factContext } from '../../../catalog/signing/settings.ts';
 
 export const definition = defineCommand({
   description:
@@ -17,7 +18,7 @@ export const definition = defineCommand({
       const { holdBackup } = await import('../../../catalog/removal/hold.ts');
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const reason = invocation.options.reason ?? '';
-      const outcomes = await holdBackup(stores, backup, reason, factContext(invocation, backup.cluster));
+      const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
       const { holdWarningOf } = await import('../../../catalog/lifecycle/conflicts.ts');
       const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
       const result = factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);

@@ -2,13 +2,14 @@ import type { UnsignedBackup } from '../../../catalog/signing/sign-existing.ts';
 import { refused } from '../../../errors.ts';
 import { count } from '../../../util/plural.ts';
 import { command } from '../../../util/quote.ts';
-import { FACT_EXIT_CODES, factContext } from '../../facts.ts';
+import { FACT_EXIT_CODES } from '../../facts.ts';
 import { YES } from '../../flags.ts';
 import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
 import { labelled, render } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { factContext } from '../../../catalog/signing/settings.ts';
 
 export const definition = defineCommand({
   description:
@@ -51,7 +52,7 @@ export const definition = defineCommand({
       if (options.dryRun === true) return { json: { ...result, signed: [], unsigned: ids }, text: [listed, labelled('note', notes)] };
       if (!json && options.yes !== true) output.err(render([listed, labelled('note', notes)], output.errWidth));
       await confirm(invocation, `sign ${count(usable.length, 'backup')}`, `sign ${count(usable.length, 'backup')} of ${cluster} as yours?`);
-      const facts = { ...factContext(invocation, cluster), signer };
+      const facts = { ...factContext(invocation.context, cluster), signer };
       const failed = new Set<string>();
       for (const each of usable)
         for (const { store, error } of await signBackup(stores, each, facts))

@@ -49,7 +49,7 @@ export interface VolumeBefore {
   readonly movedBefore: readonly string[];
 }
 
-/** The arguments of an account of given-up writes. */
+/** The arguments of an account of given-up writes. They are plain JSON. */
 export interface Histories {
   readonly kept: History;
   readonly others: readonly OtherHistory[];

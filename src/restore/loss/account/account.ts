@@ -3,7 +3,7 @@ import { count } from '../../../util/plural.ts';
 import type { GivenUp, History, LossAccount, Omission, OtherHistory } from './types.ts';
 
 /** An etcd without any write is at this revision. */
-const EMPTY_REVISION = 1n;
+export const EMPTY_REVISION = 1n;
 
 /** What one other history has beyond the kept one. */
 interface Surplus extends Omission {

@@ -9,6 +9,7 @@ import { formatInitialCluster, type InitialCluster, parseInitialCluster } from '
 import { PLACEHOLDER } from '../../build/targets.ts';
 import { hostOf } from '../shell.ts';
 import type { PlanTarget } from '../types.ts';
+import { isWithin } from '../../../data-dir/mounts.ts';
 import { ORDINAL, type PodMember } from './types.ts';
 
 export interface MemberOverrides {
@@ -125,9 +126,7 @@ function directoryOf(set: EtcdStatefulSet, pod: EtcdPod, member: string, flag: s
 }
 
 function mountOf(pod: EtcdPod, path: string): PodVolumeMount {
-  const [mount] = pod.mounts
-    .filter((each) => path === each.path || path.startsWith(each.path === '/' ? '/' : `${each.path}/`))
-    .toSorted((a, b) => b.path.length - a.path.length);
+  const [mount] = pod.mounts.filter((each) => isWithin(path, each.path)).toSorted((a, b) => b.path.length - a.path.length);
   if (mount?.claim !== undefined) return mount;
   throw refused(
     `${path} of ${pod.name} is ${mount === undefined ? 'not in a volume' : `in the volume ${mount.volume}, which is of type ${mount.kind}, not a PVC`}: Kubernetes deletes it with the pod, so a restore there would be lost`,
