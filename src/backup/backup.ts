@@ -12,7 +12,6 @@ import { takeBackup } from './take/take-backup.ts';
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
 
-export type { BackupRequest } from './take/backup-run.ts';
 export type { BackupResult } from './take/manifest.ts';
 
 interface TakenBackups extends TakenBackup {

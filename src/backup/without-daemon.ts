@@ -6,9 +6,10 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { backUpEachCluster, type BackupRequest, type BackupResult } from './backup.ts';
+import { backUpEachCluster, type BackupResult } from './backup.ts';
 import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
+import type { BackupRequest } from './take/backup-run.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;

@@ -4,11 +4,12 @@ import { fullCluster, POLICY } from '../../test/support/maintenance/planner.ts';
 import { WardenError } from '../errors.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
-import { advise, nextSteps, type AdviceFacts } from './advice.ts';
+import { advise, nextSteps } from './advice.ts';
 import { evaluateMembers } from './members/evaluate.ts';
 import { outageFinding } from './assessment/outage.ts';
 import { isClusterDown } from './unreachable-cluster.ts';
 import type { Finding } from './types.ts';
+import type { AdviceFacts } from './advice/types.ts';
 
 const FLAGS = '--endpoints http://10.0.0.1:2379';
 const warden = (...args: readonly string[]): string => `${command('etcd-warden', ...args)} ${FLAGS}`;

@@ -18,8 +18,6 @@ import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
 import type { Finding } from './types.ts';
 
-export type { AdviceFacts } from './advice/types.ts';
-
 const backupSteps: Adviser = ({ measured }, { warden, unreachable }) => {
   if (unreachable === undefined) return [{ title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' }];
   const notes = unreachable instanceof WardenError && unreachable.hint !== undefined ? [unreachable.hint] : [];

@@ -3,8 +3,7 @@
  * settings share one ID. A key that has not changed since the backup must be equal in both. The check therefore
  * compares a few keys, starting with the identity key, which etcd-warden writes once with a random value.
  */
-import type { KeysClient, LiveKey } from '../etcd/kv/keys-client.ts';
-import { keyText } from '../etcd/kv/keys-client.ts';
+import { keyText, type KeysClient, type LiveKey } from '../etcd/kv/keys-client.ts';
 import { displayKey } from './display/text.ts';
 import { changeAt } from './revisions.ts';
 import type { KeyDirectory, KeyEntry } from './types.ts';

@@ -17,8 +17,6 @@ import { isWorthWaiting, type RoundOptions, runRound } from './round.ts';
 import { DEFAULT_TIMINGS, type StepTimings } from './steps/step-context.ts';
 import type { MaintainRequest, Observation, RoundResult } from './types.ts';
 
-export type { MaintainRequest, Prefetched };
-
 /** A trim pauses no member, and backups already tolerate the compactions of etcd and Kubernetes. */
 const NO_LOCK: RoundOptions['lock'] = { confirm: () => Promise.resolve() };
 

@@ -4,13 +4,14 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
-import { policyOf, type Prefetched, previewMaintenance } from './maintain.ts';
+import { policyOf, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
 import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
 import type { MemberState, Plan } from './planner/types.ts';
 import { quotaWarningOf } from './planner/quota/notices.ts';
 import { samplesFile } from './samples.ts';
 import type { Samples, Observation } from './types.ts';
+import type { Prefetched } from './resources.ts';
 
 export interface MaintenanceReport {
   readonly observation: Observation;

@@ -17,20 +17,13 @@ import { readIdentity } from '../platform/instances/list.ts';
 import { readPodLaunches } from '../platform/instances/pods.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { readKubeletFacts } from '../platform/start/kubelet.ts';
-import { MANIFESTS } from '../platform/static-pods.ts';
+import { heldPathOf, manifestOf, MANIFESTS } from '../platform/static-pods.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import { recordedIn } from './decide/progress.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
-import {
-  CONTROL_PLANE,
-  controlKubelet,
-  findPodsObstacle,
-  heldPathOf,
-  listLeftovers,
-  locateManifest,
-  manifestOf,
-} from '../platform/service/static-pods.ts';
+import { CONTROL_PLANE, controlKubelet, findPodsObstacle, listLeftovers, locateManifest } from '../platform/service/static-pods.ts';
+import type { FixedSource } from '../restore/loss/source.ts';
 import type { LocalMember } from './host/types.ts';
 import { copiesDirectoryOf, type Journal, keepOriginal, type RebuildJournal } from './journal.ts';
 import { hasLostAddress } from './kubeadm/addresses.ts';
@@ -44,7 +37,7 @@ import { checkKubelet } from './kubeadm/preflight.ts';
 import { PKI, planRebuild } from './kubeadm/rebuild.ts';
 import { registerControlPlane } from './kubeadm/register.ts';
 import type { StepWork } from './run/runner.ts';
-import type { FixedSource, NewControlPlane } from './types.ts';
+import type { NewControlPlane } from './types.ts';
 
 export interface ControlPlaneOptions {
   readonly newCa: boolean;

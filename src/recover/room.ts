@@ -11,8 +11,6 @@ import { formatBytes } from '../util/units.ts';
 import type { MemberAccess, RecoverContext } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 
-export { fillsQuota, quotaOf } from '../member/quota.ts';
-
 const SCRATCH = 'the copy to which the raft log is applied';
 
 interface NewDatabase {

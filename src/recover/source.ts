@@ -16,6 +16,7 @@ import { fixedSourceOf, revisionReached } from '../restore/loss/prepared.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
 import { provesDamage } from '../verify/verify.ts';
+import type { FixedSource } from '../restore/loss/source.ts';
 import type { RecoverContext } from './context.ts';
 import { sourceChoices } from './decide/history.ts';
 import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
@@ -24,7 +25,7 @@ import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Situation } from './situation.ts';
-import type { FixedSource, Rebuild } from './types.ts';
+import type { Rebuild } from './types.ts';
 
 export interface SourceRequest {
   /** As the flags of `restore` give them. */

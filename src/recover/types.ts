@@ -4,8 +4,6 @@ import type { ConfirmedRebuild } from './decide/types.ts';
 import type { Pod } from './kubeadm/manifests.ts';
 import type { RebuildFacts } from './kubeadm/rebuild.ts';
 
-export type { FixedSource };
-
 export interface Rebuild extends ConfirmedRebuild {
   readonly source: FixedSource;
   /** The revision that the source reaches; an estimate for a raft log. Journals of format version 1 may lack it. */

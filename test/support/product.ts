@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { loadConfig } from '../../src/config/load/load.ts';
 import type { Config } from '../../src/config/types.ts';
-import { runBackup, type BackupRequest, type BackupResult } from '../../src/backup/backup.ts';
+import { runBackup, type BackupResult } from '../../src/backup/backup.ts';
 import type { JobContext, ProgressEvent } from '../../src/context.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
+import type { BackupRequest } from '../../src/backup/take/backup-run.ts';
 import type { Cluster } from './etcd/cluster.ts';
 import type { Gateway } from './stores/s3-gateway.ts';
 

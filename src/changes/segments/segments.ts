@@ -7,8 +7,7 @@
  * two daemons recorded at the same time: within one lineage, the same revision is always the same
  * change.
  */
-import type { RandomBytes } from '../../format/ids.ts';
-import { isLineage, isSuffix, newSuffix } from '../../format/ids.ts';
+import { isLineage, isSuffix, newSuffix, type RandomBytes } from '../../format/ids.ts';
 import { DAMAGE_MARK_SUFFIX } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { compareBigints } from '../../util/values.ts';

@@ -3,10 +3,9 @@ import { defragOf, memberState, NOW_MS, planOf, roundOf, observationOf } from '.
 import { recordedOutput, type RecordedOutput } from '../../../test/support/recorded-output.ts';
 import { loadConfig } from '../../config/load/load.ts';
 import { WardenError } from '../../errors.ts';
-import type { MaintainRequest } from '../../maintenance/maintain.ts';
 import type { Plan } from '../../maintenance/planner/types.ts';
 import { RECOVERY, type ManualWork } from '../../maintenance/planner/recovery-commands.ts';
-import type { RoundResult, Observation } from '../../maintenance/types.ts';
+import type { MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { render } from '../output/text.ts';
 import type { CommandResult, Invocation } from '../command.ts';

@@ -1,6 +1,6 @@
 /** Implements `maintain`: the daemon's round, for a timer or a CronJob. */
 import { asError } from '../../errors.ts';
-import { maintain, type MaintainRequest, previewMaintenance } from '../../maintenance/maintain.ts';
+import { maintain, previewMaintenance } from '../../maintenance/maintain.ts';
 import { obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Plan } from '../../maintenance/planner/types.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -8,6 +8,7 @@ import type { DRY_RUN, TERMINATION_MESSAGE } from '../flags.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster } from '../selection.ts';
 import { writeTerminationMessage } from '../termination-message.ts';
+import type { MaintainRequest } from '../../maintenance/types.ts';
 import { dryRun, roundCommandResult } from './manual-maintenance.ts';
 
 export async function runScheduledMaintenance(

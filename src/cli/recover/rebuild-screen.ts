@@ -7,12 +7,13 @@ import { serviceOf } from '../../recover/host/service.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
 import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
 import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.ts';
-import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
+import type { NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
+import type { FixedSource } from '../../restore/loss/source.ts';
 import { type Call, clusterJson, membersText, type Screen, START_MAY_SUFFICE } from './call.ts';
 
 const EVICTION =

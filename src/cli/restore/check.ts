@@ -3,7 +3,7 @@ import { readSmallFile } from '../../config/load/file-access.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from '../../format/restore-record.ts';
-import { checkRestored, type RestoredCheck, type RestoredMember } from '../../restore/check/check.ts';
+import { checkRestored } from '../../restore/check/check.ts';
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
 import { findRecordFile } from '../../restore/check/record-file.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -14,6 +14,7 @@ import { type Column, table } from '../output/table.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import { compareNames } from '../../util/values.ts';
+import type { RestoredCheck, RestoredMember } from '../../restore/check/types.ts';
 import type { RestoreInvocation } from './flags.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;

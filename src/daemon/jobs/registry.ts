@@ -1,13 +1,11 @@
 /** The registry of all background jobs. A new job needs an entry here, the module that does the work, and a result type. */
 import { belowPrefix, splitClusterName } from '../../config/store-prefix.ts';
 import { once } from 'node:events';
-import type { BackupRequest } from '../../backup/backup.ts';
 import type { DiscoveryOptions } from '../../backup/inventory/discovery.ts';
 import type { InventoryRequest } from '../../backup/inventory/take-inventory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DoctorState } from '../../doctor/types.ts';
-import type { MaintainRequest } from '../../maintenance/maintain.ts';
 import type { DrillRequest } from '../../drill/drill.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
@@ -18,6 +16,8 @@ import type { VerifyLevel } from '../../verify/reread.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
 import type { Succession } from '../../format/succession.ts';
 import type { PruneOptions } from '../../backup/cleanup/prune.ts';
+import type { BackupRequest } from '../../backup/take/backup-run.ts';
+import type { MaintainRequest } from '../../maintenance/types.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
 export type Lane = 'backup' | 'maintenance' | 'trim' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';

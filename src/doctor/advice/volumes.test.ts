@@ -5,9 +5,10 @@ import type { Member } from '../../etcd/types.ts';
 import type { PodKind } from '../../platform/sidecar/pod.ts';
 import type { VolumeReport } from '../../platform/sidecar/volume.ts';
 import { command } from '../../util/quote.ts';
-import { advise, type AdviceFacts, nextSteps } from '../advice.ts';
+import { advise, nextSteps } from '../advice.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
 import type { Finding } from '../types.ts';
+import type { AdviceFacts } from './types.ts';
 
 const down = (ordinal: number): Member => podMember(ordinal, { is: 'down' });
 const ONE_DOWN = [podMember(0), down(1), podMember(2)];

@@ -1,6 +1,5 @@
 /** Selects the TLS ports of a cluster whose certificates are checked. */
-import type { Endpoint } from '../../etcd/transport/endpoint.ts';
-import { parseEndpoint, dialRefusalReason } from '../../etcd/transport/endpoint.ts';
+import { parseEndpoint, dialRefusalReason, type Endpoint } from '../../etcd/transport/endpoint.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isDropped } from '../../etcd/cluster/presence.ts';

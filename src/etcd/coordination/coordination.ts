@@ -20,9 +20,6 @@ import { readKey, swapKey } from '../kv/single-key.ts';
 import { readSlot, recordSlot, isSlotServed } from './slots.ts';
 import type { ClusterAccess } from '../types.ts';
 
-export type { Campaign } from './leader-election.ts';
-export type { Lock } from './lock-renewal.ts';
-
 export type LockResult =
   | { readonly outcome: 'held'; readonly lock: Lock }
   | {

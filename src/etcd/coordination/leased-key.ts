@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from '../transport/codecs.ts';
-import type { Attempt, FailoverClient } from '../kv/failover-client.ts';
+import type { FailoverClient } from '../kv/failover-client.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
 import { LEASE_TTL } from '../transport/lease-ttl.ts';
@@ -15,6 +15,7 @@ import { readKey, swapKey } from '../kv/single-key.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { isRecord } from '../../util/values.ts';
+import type { Attempt } from '../kv/endpoint-link.ts';
 
 /** The value of the key, readable with etcdctl. */
 export interface Holder {

@@ -24,8 +24,6 @@ import { refuseSeparateClusters } from '../cluster/separate-clusters.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 
-export type { Attempt } from './endpoint-link.ts';
-
 export interface FailoverClientOptions {
   /** The maximum response size. gRPC's default of 4 MiB is enough for coordination, but not for values. */
   readonly maxReplyBytes?: number | undefined;

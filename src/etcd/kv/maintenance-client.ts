@@ -5,12 +5,13 @@
 import { asError, WardenError } from '../../errors.ts';
 import { abortable, keysDenied } from '../client/call-errors.ts';
 import { DELETE, WATCH } from '../transport/codecs.ts';
-import { type Attempt, FailoverClient } from './failover-client.ts';
+import { FailoverClient } from './failover-client.ts';
 import { credentialsOf } from '../client/credentials.ts';
 import { MemberClient } from '../client/member-client.ts';
 import { RANGE_PAGE } from '../transport/range-page.ts';
 import { readKey, writeKey } from './single-key.ts';
 import type { ClusterAccess } from '../types.ts';
+import type { Attempt } from './endpoint-link.ts';
 
 /** The timeout for a read at one member. A blocked member must not delay the others. */
 const READ_TIMEOUT_MS = 2_000;

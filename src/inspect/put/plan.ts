@@ -1,7 +1,6 @@
 /** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
 import { refused } from '../../errors.ts';
-import type { KeysClient, LiveKey } from '../../etcd/kv/keys-client.ts';
-import { keyText } from '../../etcd/kv/keys-client.ts';
+import { keyText, type KeysClient, type LiveKey } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { isKubernetesKey } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';

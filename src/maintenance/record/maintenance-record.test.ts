@@ -6,7 +6,8 @@ import { WardenError } from '../../errors.ts';
 import { keyText, type PutOutcome } from '../../etcd/kv/keys-client.ts';
 import { silentLogger, type Logger } from '../../telemetry/logger.ts';
 import { memoryKeys, type MemoryKeys } from '../../../test/support/etcd/memory-keys.ts';
-import { openRecord, type Change, type MaintenanceRecordStore } from './maintenance-record.ts';
+import { openRecord, type MaintenanceRecordStore } from './maintenance-record.ts';
+import type { Change } from './entries.ts';
 
 const T = Date.UTC(2026, 10, 22);
 const KEY = keyText(Buffer.from('/etcd-warden/maintenance/main'));

@@ -18,8 +18,6 @@ import { readFileHead } from '../../data-dir/files.ts';
 import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
 import { merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
 
-export type { Change } from './entries.ts';
-
 export interface RecordOptions {
   /** The cluster name. */
   readonly name: string;

@@ -5,8 +5,8 @@ import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { WardenError } from '../../errors.ts';
 import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
-import type { Change } from '../record/maintenance-record.ts';
 import type { ActionResult, Observation } from '../types.ts';
+import type { Change } from '../record/entries.ts';
 
 export type StepClient = Pick<
   MemberClient,

@@ -1,8 +1,9 @@
 import fc from 'fast-check';
 import { createCRC32 } from 'hash-wasm';
 import { describe, expect, test } from 'vitest';
-import { combineCrc32c, updateCrc32c } from './crc32c.ts';
+import { updateCrc32c } from './crc32c.ts';
 import { CAPACITY } from './program.ts';
+import { combineCrc32c } from './tables.ts';
 
 const oracle = await createCRC32(0x82f63b78);
 

@@ -1,8 +1,6 @@
 import { CAPACITY, createCrc32cInstance, DATA_AT } from './program.ts';
 import { combineCrc32c } from './tables.ts';
 
-export { combineCrc32c };
-
 let add: ((state: number, bytes: Uint8Array) => number) | undefined;
 
 /**

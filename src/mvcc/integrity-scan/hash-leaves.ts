@@ -2,7 +2,8 @@
  * Computes HashKV (hash-kv.ts) from the checksums of leaves, and from those of single records where
  * only some records of a leaf count.
  */
-import { combineCrc32c, updateCrc32c } from '../crc32c/crc32c.ts';
+import { updateCrc32c } from '../crc32c/crc32c.ts';
+import { combineCrc32c } from '../crc32c/tables.ts';
 import type { LiveRecords } from './changes.ts';
 import { RECORD, RECORD_WORDS, TOMBSTONE_BIT } from './leaf-reader.ts';
 import type { LeafTable, OrderedLeaves } from './leaf-table.ts';

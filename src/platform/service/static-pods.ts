@@ -25,8 +25,6 @@ import { runCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
-export { heldPathOf, manifestOf };
-
 export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** Without etcd, an API server would drain its requests for over a minute. It keeps no state. */

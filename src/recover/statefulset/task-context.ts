@@ -7,8 +7,8 @@ import type { Proposal } from '../assess.ts';
 import type { RecoverContext } from '../context.ts';
 import type { RebuildDecision } from '../decide/types.ts';
 import type { LocalMember } from '../host/types.ts';
-import { quotaOf } from '../room.ts';
 import type { SourceRequest } from '../source.ts';
+import { quotaOf } from '../../member/quota.ts';
 import { type Channel, HELPER_DIRECTORY, type TaskRequest } from './protocol.ts';
 import { volumeService } from './volume-service.ts';
 

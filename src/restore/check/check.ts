@@ -18,8 +18,6 @@ import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } 
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
 
-export type { RestoredCheck, RestoredMember } from './types.ts';
-
 export interface CheckOptions {
   readonly compareRecord: RestoreRecord;
   /** Has the endpoints of all members, or of some members that advertise the rest. */

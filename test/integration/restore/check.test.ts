@@ -6,7 +6,7 @@ import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../../src/format/types.ts';
-import { checkRestored, type RestoredCheck } from '../../../src/restore/check/check.ts';
+import { checkRestored } from '../../../src/restore/check/check.ts';
 import { findRestoreRecord } from '../../../src/restore/check/find-record.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
@@ -17,6 +17,7 @@ import { run, until } from '../../support/processes.ts';
 import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
+import type { RestoredCheck } from '../../../src/restore/check/types.ts';
 
 const { signal } = new AbortController();
 
