@@ -169,7 +169,9 @@ describe('a release', () => {
     expect(await run(join(prefix, 'bin/etcd-warden'), ['--version'])).toBe(`${version}\n`);
     expect(readdirSync(join(prefix, 'lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
     expect(readdirSync(join(prefix, 'man/man1'))).toEqual(['etcd-warden.1.gz']);
-    expect(readdirSync(join(prefix, 'share/doc/etcd-warden'))).toContain('CHANGELOG.md');
+    const readPage = (name: string) => readFileSync(join(prefix, 'share/doc/etcd-warden', name), 'utf8');
+    expect(readPage('CHANGELOG.md')).toContain('](compatibility.md)');
+    expect(readPage('compatibility.md')).toContain('](CHANGELOG.md');
     expect(statSync(join(prefix, 'share')).mode & 0o777).toBe(0o750);
     expectMonitoringFiles(join(prefix, 'share/etcd-warden'));
   });

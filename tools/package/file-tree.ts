@@ -1,5 +1,5 @@
 /** Writes the files that the Debian package, the RPM and the tarball install. */
-import { chmodSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { COMMANDS } from '../../src/cli/commands.ts';
@@ -35,7 +35,12 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   copy(join(ROOT, 'deploy/prometheus'), 'share/etcd-warden/prometheus');
   copy(join(ROOT, 'deploy/grafana'), 'share/etcd-warden/grafana');
   copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
-  copy(join(ROOT, 'CHANGELOG.md'), 'share/doc/etcd-warden/CHANGELOG.md');
+  // Here the changelog is among the pages, and not one directory above them.
+  write('share/doc/etcd-warden/CHANGELOG.md', readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').replaceAll('](docs/', ']('));
+  for (const page of readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'))) {
+    const text = readFileSync(join(ROOT, 'docs', page), 'utf8');
+    write(`share/doc/etcd-warden/${page}`, text.replaceAll('](../CHANGELOG.md', '](CHANGELOG.md'));
+  }
   write('share/doc/etcd-warden/copyright', licences);
   write('share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
   write('share/bash-completion/completions/etcd-warden', `${COMPLETIONS.bash(commands)}\n`);
