@@ -183,8 +183,3 @@ function childFor({ count, bytes, keys }: Children, key: Buffer): number {
 function countBelow(entries: readonly Entry[], key: Buffer): number {
   return partitionPoint(entries.length, (i) => Buffer.compare(entries[i]!.key, key) < 0);
 }
-
-/**
- * Performs a binary search.
- * @returns the number of leading indices that satisfy `condition`, which must stay false once it is false
- */

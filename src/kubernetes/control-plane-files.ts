@@ -17,6 +17,7 @@ export function sharesCa(stored: string, published: string): boolean | undefined
 /** Identifies CAs by public key, because a renewed CA that keeps its key accepts the same certificates. */
 function caKeysIn(text: string): ReadonlySet<string> {
   const keys = blocksOf(text).flatMap((pem) => {
+    // A damaged block proves nothing, so it is skipped.
     const certificate = orUndefined(() => new X509Certificate(pem));
     return certificate === undefined ? [] : certificate.publicKey.export({ type: 'spki', format: 'der' }).toString('base64');
   });

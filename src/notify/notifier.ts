@@ -70,6 +70,7 @@ export class Notifier {
     const before = this.#receivers;
     this.#receivers = new Map();
     for (const receiver of config.receivers) {
+      // If a secret cannot be read now, sending reports the error.
       const address = orUndefined(() => receiver.url.read());
       const secret = orUndefined(() => receiver.secret?.read());
       const known = before.get(receiver.kind);

@@ -12,12 +12,12 @@ export function maxOf(first: bigint, ...others: readonly bigint[]): bigint {
   return others.reduce((a, b) => (a > b ? a : b), first);
 }
 
-/** Sorts `m2` before `m10`. */
+/** Sorts `m2` before `m10`, and `3.5.9` before `3.5.10`. */
 export function compareNames(a: string, b: string): number {
   return a.localeCompare(b, 'en', { numeric: true });
 }
 
-/** A binary search. Returns the first index for which `isBefore` is false, or `length` if there is none. */
+/** A binary search. Returns the number of leading indices that satisfy `isBefore`, which must stay false once it is false. */
 export function partitionPoint(length: number, isBefore: (index: number) => boolean): number {
   let low = 0;
   let high = length;
@@ -29,7 +29,7 @@ export function partitionPoint(length: number, isBefore: (index: number) => bool
   return low;
 }
 
-/** JSON omits `undefined` fields. The fields that we guarantee become `null` instead. */
+/** JSON omits `undefined` fields. The fields that docs/json.md and the API guarantee become `null` instead. */
 export function nullable(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
 }

@@ -28,6 +28,7 @@ export function parsePrivateKey(text: string): KeyObject {
   const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
   if (label === 'OPENSSH PRIVATE KEY') return keyFromSeed(parseOpenssh(der));
   if (label !== 'PRIVATE KEY') throw new UnusableKey(`an ed25519 key, not ${label.replace(' PRIVATE KEY', '')}; ${KEYGEN_HINT}`);
+  // OpenSSL errors give no cause that would help a user, so they are dropped.
   const key = orUndefined(() => createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }));
   if (key === undefined) throw new UnusableKey(`a complete private key; ${KEYGEN_HINT}`);
   return requireEd25519(key);

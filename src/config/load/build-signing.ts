@@ -14,6 +14,7 @@ export function buildSigning(section: Section, { key, trusted: listed }: Signing
   const trusted = trustedKeys(section, listed);
   // A host that only restores may have the same configuration file, but not the key.
   if (section.context.uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
+    // An unusable key has already been reported.
     const own = orUndefined(() => publicLineOf(key.read()));
     if (own !== undefined && !trusted.includes(own))
       section.problem('signing.trusted', 'the public key of signing.key as well', {

@@ -41,6 +41,7 @@ export function chooseFile(
       origin,
       value: JSON.stringify(path),
       expected: 'a readable configuration file',
+      // Often only root can read the file, but the service runs as another user.
       suggestion: isErrno(error, 'EACCES', 'EPERM')
         ? `${readFailure(error)}; run ${command('chmod', '0644', path)}, and keep secrets in separate files or credentials`
         : readFailure(error),

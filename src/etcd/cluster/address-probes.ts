@@ -124,7 +124,6 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
 /** Members are identified by URL, because JSON.parse would round their IDs. */
 function parseMemberUrls(body: string): MemberUrls {
   const list = tryParseJson(body);
-  if (list === undefined) return { started: [], clientUrls: [] };
   const strings = (value: unknown): string[] => (Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []);
   const members = (Array.isArray(list) ? list : []).map((member: unknown) => {
     const { name, peerURLs, clientURLs, isLearner } = Object(member) as Readonly<Record<string, unknown>>;

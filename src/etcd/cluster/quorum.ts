@@ -27,7 +27,7 @@ export function onlyLearnersNote(list: readonly ListedMember[], listed: ClusterV
   const voters = list
     .filter(({ learner }) => !learner)
     .map((member) => `${labelOf(member)} (${member.clientUrls.join(', ') || 'never started'})`)
-    .toSorted((one, other) => compareNames(one, other));
+    .toSorted(compareNames);
   return `${QUORUM_UNKNOWN}. The voters are ${voters.join(', ')}: specify them with --endpoints`;
 }
 

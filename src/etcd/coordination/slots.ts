@@ -1,8 +1,6 @@
 /** Records the last served slot of a schedule, so that no other daemon serves it again. */
 import type { FailoverClient } from '../kv/failover-client.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { isRecord } from '../../util/values.ts';
 
 export interface SlotRecord {
   /** An RFC 3339 timestamp. */
@@ -46,9 +44,13 @@ export async function recordSlot(client: FailoverClient, key: string, record: Sl
 
 /** An unreadable record counts as absent, because an extra backup is better than none. */
 function parseSlot(text: string): SlotRecord | undefined {
-  const value = tryParseJson(text);
-  if (!isRecord(value)) return undefined;
-  const { slot, id, by, at } = value;
-  if (typeof slot !== 'string' || Number.isNaN(Date.parse(slot))) return undefined;
-  return { slot, id: String(id), by: String(by), at: String(at) };
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value !== 'object' || value === null) return undefined;
+    const { slot, id, by, at } = value as Readonly<Record<string, unknown>>;
+    if (typeof slot !== 'string' || Number.isNaN(Date.parse(slot))) return undefined;
+    return { slot, id: String(id), by: String(by), at: String(at) };
+  } catch {
+    return undefined;
+  }
 }

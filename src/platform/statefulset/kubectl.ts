@@ -106,6 +106,6 @@ export class Kubectl {
   }
 }
 
-export function nameOf(object: KubernetesObject | null | undefined): string {
+export function nameOf(object: KubernetesObject | undefined): string {
   return textOf(object?.metadata?.name);
 }

@@ -8,7 +8,6 @@ import { type Variables, variablesOf, withReferences } from './environment.ts';
 import { imageOf } from './image.ts';
 import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
 import { unknown, unknownIn } from './unknown-values.ts';
-import { nameOf } from './kubectl.ts';
 
 export interface EtcdStatefulSet {
   /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */
@@ -150,6 +149,10 @@ function mountsOf({ object, podSpec, container }: EtcdStatefulSet, pod: string, 
       kind: Object.keys(source ?? {}).find((key) => key !== 'name') ?? 'volume',
     };
   });
+}
+
+function nameOf(object: KubernetesObject | null): string {
+  return textOf(object?.metadata?.name);
 }
 
 function kindsText(objects: readonly KubernetesObject[]): string {

@@ -64,7 +64,7 @@ async function moveIntoPlace(candidate: string, lock: string): Promise<void> {
   try {
     await rename(candidate, lock);
   } catch (error) {
-    const isHeld = isErrno(error, 'ENOTEMPTY') || isErrno(error, 'EEXIST');
+    const isHeld = isErrno(error, 'ENOTEMPTY', 'EEXIST');
     throw isHeld ? lockedError() : error;
   }
 }

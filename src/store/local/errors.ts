@@ -24,7 +24,7 @@ const MIN_FREE_BYTES = 2 ** 20;
 
 /** Also true for an exceeded quota. */
 export function isFull(error: unknown): boolean {
-  return ['ENOSPC', 'EDQUOT', 'EFBIG'].some((code) => isErrno(error, code));
+  return isErrno(error, 'ENOSPC', 'EDQUOT', 'EFBIG');
 }
 
 /**

@@ -42,7 +42,7 @@ async function linkOrRename(root: string, temporary: string, target: string, key
     await link(temporary, target);
   } catch (error) {
     if (isErrno(error, 'EEXIST')) throw exists(root, key);
-    if (!NO_HARD_LINK_CODES.some((code) => isErrno(error, code))) throw error;
+    if (!isErrno(error, ...NO_HARD_LINK_CODES)) throw error;
     if ((await lstat(target).catch(() => undefined)) !== undefined) throw exists(root, key);
     await rename(temporary, target);
   }

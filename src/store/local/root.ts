@@ -119,7 +119,7 @@ async function syncAncestors(root: string): Promise<void> {
       await syncDirectory(parent);
     } catch (error) {
       // A user without access to this directory cannot have created anything in it.
-      if (isErrno(error, 'EACCES') || isErrno(error, 'EPERM')) return;
+      if (isErrno(error, 'EACCES', 'EPERM')) return;
       throw error;
     }
   }

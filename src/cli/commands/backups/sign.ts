@@ -9,7 +9,6 @@ import { type Column, table } from '../../output/table.ts';
 import { labelled, render } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
-import { factContext } from '../../../catalog/signing/settings.ts';
 
 export const definition = defineCommand({
   description:
@@ -27,7 +26,7 @@ export const definition = defineCommand({
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
-      const [{ loadTrustedSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
+      const [{ factContext, loadTrustedSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
         import('../../../catalog/signing/settings.ts'),
         import('../../../catalog/signing/sign-existing.ts'),
       ]);
