@@ -49,28 +49,55 @@ export const CORE_FILES = [
 /** Only `npm run test:all` runs these slow files. Each comment names the tests that cover the main case in CI. */
 export const EXTENDED_FILES = [
   'backup/disk', // backup/headroom, store/local-disk
+  'backup/intake', // cli/backup, backup/proof
+  'backup/lagging-survivor', // backup/history
+  'backup/limits', // doctor/backups, backup/safeguards
   'backup/locks', // etcd/coordination
+  'backup/power-loss', // backup/crash
+  'backup/same-ids', // backup/clones
+  'backup/slow-stores', // backup/several-stores
+  'backup/strays', // etcd/probe, etcd/coordination
+  'cli/names', // the unit tests of quoting
+  'cli/restore-plan', // restore/plan
   'daemon/repair', // daemon/damage-soak
+  'daemon/store-missing', // daemon/damage-soak
   'doctor/advice', // doctor/members, doctor/quota
+  'doctor/disputes', // doctor/succession
+  'doctor/leadership', // its unit tests
+  'doctor/replication', // doctor/wrong-data
+  'etcd/reach', // etcd/balancer
+  'etcd/separate-clusters', // etcd/probe, restore/check
+  'etcd/stream-faults', // archive/snapshots, etcd/dead-host
   'etcd/third-party-client', // maintenance/round, member/replace
   'image', // the tests on Kubernetes nodes
+  'inspect/faults', // backup/verify, cli/inspect
   'kubernetes/chart-values', // kubernetes/chart
   'kubernetes/keys', // kubernetes/apiserver
+  'kubernetes/send-program', // recover-statefulset-short on nodes
   'maintenance/dead-host', // maintenance/nospace-recovery
   'maintenance/faults-nospace', // maintenance/nospace-recovery, daemon/maintenance
   'maintenance/faults-pauses-and-crashes', // maintenance/faults-defrag
   'maintenance/faults-preconditions', // maintenance/disk-room, and the planner's unit tests
+  'maintenance/observation', // maintenance/round
+  'maintenance/without-backups', // daemon/once, daemon/maintenance
+  'member/list', // member/replace, doctor/members
   'member/replace-interrupted', // member/replace
   'member/replace-releases', // member/replace
+  'restore/accepted', // restore/check, doctor/succession
+  'restore/addresses', // restore/clusters
+  'restore/drill', // daemon/drill
+  'restore/member-traces', // restore/damaged-database
   'restore/survivor-variants', // restore/survivor
   'restore/upgrade', // restore/versions
+  'store/azure-crash', // store/s3-crash, store/azure-conformance
+  'store/azure-faults', // store/s3-faults, store/azure-conformance
+  'store/services', // store/s3-conformance
 ].map((name) => `test/integration/${name}.test.ts`);
 
 /** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
 export const SHORT_NODES_FILES = [
   'network',
   'control-plane',
-  'cronjob',
   'tutorial-cronjob',
   'recover-statefulset-short',
   'recover-kubeasz',
