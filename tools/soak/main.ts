@@ -90,8 +90,10 @@ async function main(options: Options): Promise<boolean> {
   await delay(2 * everyMs);
   await writer.stop();
   printTitle('Rebuilding revisions from the change log');
-  const { equal, inGaps, violations } = await compareRevisions(testbed, hashes);
-  printLine(`${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${violations.length} VIOLATIONS`);
+  const { equal, inGaps, compactedSince, violations } = await compareRevisions(testbed.daemon.configFile, hashes);
+  printLine(
+    `${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${compactedSince} were compacted since, ${violations.length} VIOLATIONS`,
+  );
   testbed.findings.push(...violations);
   const backups = await listBackups(testbed);
   const skipsMs = logged(testbed, LOG_MESSAGES.backupSkipped).map(({ atMs }) => atMs);

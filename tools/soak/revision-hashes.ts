@@ -14,6 +14,8 @@ import type { Random } from '../../test/support/random.ts';
 import { until } from '../../test/support/processes.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { readHead } from '../../src/mvcc/head.ts';
+import { maxOf } from '../../src/util/values.ts';
 import { sleep } from './faults.ts';
 import { saveDaemonLog } from './daemon-log.ts';
 import type { Testbed } from './testbed.ts';
@@ -56,6 +58,8 @@ export interface Comparison {
   readonly equal: number;
   /** The number of revisions in a gap that `status` reports. */
   readonly inGaps: number;
+  /** The number of revisions that only a later backup has, which was compacted after the member computed its hash. */
+  readonly compactedSince: number;
   /** One sentence per violation. */
   readonly violations: readonly string[];
 }
@@ -79,18 +83,14 @@ export async function untilRecorded({ daemon }: Testbed, revision: bigint): Prom
 }
 
 /** Builds a sample of the revisions, spread over the whole run. */
-export async function compareRevisions(
-  { daemon, cluster }: Testbed,
-  observed: readonly ObservedHash[],
-  maxBuilds = MAX_BUILDS,
-): Promise<Comparison> {
+export async function compareRevisions(configFile: string, observed: readonly ObservedHash[], maxBuilds = MAX_BUILDS): Promise<Comparison> {
   const directory = temporaryDirectory('soak-moments');
-  const config = ['--config', daemon.configFile];
+  const config = ['--config', configFile];
   const status = await runWarden(['list', ...config, '--json']);
   const gaps = status.json<{ window?: { gaps: readonly Gap[] } }>().window?.gaps ?? [];
   const every = Math.max(1, Math.ceil(observed.length / maxBuilds));
   const violations: string[] = [];
-  let [equal, inGaps] = [0, 0];
+  let [equal, inGaps, compactedSince] = [0, 0, 0];
   try {
     for (const { revision, hash, compactRevision } of observed.filter((_, index) => index % every === 0)) {
       const file = join(directory, `${revision}.db`);
@@ -104,12 +104,15 @@ export async function compareRevisions(
       const bytes = readFileSync(file);
       const db = await openBolt(inMemory(bytes.subarray(0, bytes.length - 32)));
       const found = await hashKv(await openRecords(db), { revision, compactRevision });
+      // The hash covers the history since the member's compact revision, which is -1 before the first compaction.
+      const lacksHashedHistory = (await readHead(db)).compactRevision > maxOf(compactRevision, 0n);
       if (found === hash) equal += 1;
-      else violations.push(`revision ${revision} has hash ${found}, but ${cluster.members.length} members had ${hash}`);
+      else if (lacksHashedHistory) compactedSince += 1;
+      else violations.push(`revision ${revision} has hash ${found}, but a member had ${hash}, with compact revision ${compactRevision}`);
       removeDirectory(file);
     }
   } finally {
     removeDirectory(directory);
   }
-  return { equal, inGaps, violations };
+  return { equal, inGaps, compactedSince, violations };
 }
