@@ -7,7 +7,7 @@ import { readFreeBytes } from '../../store/local/free-space.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { requireHeadroom } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
-import { isErrno } from '../../util/errno.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 
 /**
  * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
@@ -20,7 +20,7 @@ export async function prepareSpoolDirectory(stores: readonly Store[], stateDir: 
   try {
     // Only the store may create its root directory, because a missing root can mean that its disk is not mounted.
     await withDiskTimeout(directory, () =>
-      local === undefined ? makeOwnedDirectory(directory) : mkdir(directory, { mode: 0o700 }).catch(ignoreExisting),
+      local === undefined ? makeOwnedDirectory(directory) : mkdir(directory, { mode: 0o700 }).catch(ignoreErrno('EEXIST')),
     );
   } catch (error) {
     if (error instanceof WardenError) throw error;
@@ -30,10 +30,6 @@ export async function prepareSpoolDirectory(stores: readonly Store[], stateDir: 
     });
   }
   return directory;
-}
-
-function ignoreExisting(error: unknown): void {
-  if (!isErrno(error, 'EEXIST')) throw error;
 }
 
 /**

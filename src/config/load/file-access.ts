@@ -12,7 +12,7 @@ export interface FileAccess {
 
 export interface FileInfo {
   /** `stream`: a pipe or device, which can be read only once, such as `<(pass show etcd)` in a shell. */
-  readonly kind: 'file' | 'folder' | 'stream';
+  readonly kind: 'file' | 'directory' | 'stream';
   /** Permission bits. */
   readonly mode: number;
 }
@@ -44,7 +44,7 @@ export const realFiles: FileAccess = {
   stat(path) {
     const stat = orUndefined(() => statSync(path));
     if (stat === undefined) return undefined;
-    return { kind: stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
+    return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
   },
 };
 

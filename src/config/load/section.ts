@@ -95,8 +95,8 @@ export class Section {
     const file = this.get(path);
     if (!check || typeof file !== 'string') return;
     const kind = files.stat(file)?.kind;
-    if (kind !== undefined && kind !== 'folder') return;
-    const suggestion = kind === 'folder' ? 'it is a directory' : 'there is no such file, or this user has no permission to access it';
+    if (kind !== undefined && kind !== 'directory') return;
+    const suggestion = kind === 'directory' ? 'it is a directory' : 'there is no such file, or this user has no permission to access it';
     this.problem(path, 'a readable file', { value: JSON.stringify(file), suggestion });
   }
 

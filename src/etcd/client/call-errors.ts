@@ -170,7 +170,8 @@ export function interruption(signal: AbortSignal, what: string): WardenError {
 export async function abortable<T>(pending: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
   if (signal === undefined) return pending;
   return orAbort(pending, signal).catch((error: unknown) => {
-    throw signal.aborted && error === signal.reason ? interruption(signal, what) : error;
+    const isAbort = signal.aborted && error === signal.reason;
+    throw isAbort ? interruption(signal, what) : error;
   });
 }
 
