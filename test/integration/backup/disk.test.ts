@@ -201,7 +201,8 @@ describe.runIf(canMount)('a dedicated disk', () => {
       options: { stores: { disk: { type: 'local', path: join(directory, 'backups') }, second: { type: 'local', path: second } } },
     });
     const disk = await mountPrivateDisk(instance.disk, 'size=16m');
-    disk.fill(1_000_000);
+    // The backup has 50 KB. If the other store is slow, a full store is checked again with that size.
+    disk.fill(20_000);
     const result = await backup(instance, disk.executable);
     expect(result.code, result.stderr).toBe(3);
     expect(result.json()).toMatchObject({
