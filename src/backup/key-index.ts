@@ -246,7 +246,7 @@ async function withStoredBackup<Result>(
         const found = sha256.digest('hex');
         if (found === manifest.plain.sha256) return;
         throw new WardenError('verification-failed', `content of ${key}: SHA-256 ${found}, but ${manifest.plain.sha256} was written`, {
-          hint: `verify the copies: ${command('etcd-warden', 'verify', manifest.id)}`,
+          hint: `verify the copies: \`${command('etcd-warden', 'verify', manifest.id)}\``,
         });
       },
     });

@@ -101,7 +101,7 @@ async function openCopy({ id, cluster, manifest }: Backup, store: Store, options
     'verification-failed',
     `${key} has ${archive.size} uncompressed bytes, but its manifest records ${manifest.plain.bytes}`,
     {
-      hint: `verify the copies: ${command('etcd-warden', 'verify', id)}`,
+      hint: `verify the copies: \`${command('etcd-warden', 'verify', id)}\``,
     },
   );
 }

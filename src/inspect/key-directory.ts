@@ -51,7 +51,7 @@ async function checkRevision({ backup, name, file }: OpenedSnapshot, signal: Abo
     'verification-failed',
     `${name} ends at revision ${revision}, but its manifest records ${backup.manifest.revision}`,
     {
-      hint: `verify the copies: ${command('etcd-warden', 'verify', name)}`,
+      hint: `verify the copies: \`${command('etcd-warden', 'verify', name)}\``,
     },
   );
 }

@@ -229,7 +229,7 @@ describe('choosing by revision', () => {
     const { choose, backups } = await createFixture({ ...eight, suspect: 'CORRUPT was active' }, ten);
     expect(() => choose({ revision: 200n })).toThrow(
       expect.objectContaining({
-        hint: `${backups[0]!.id} contains it, but it is suspect: CORRUPT was active: etcd-warden restore ${backups[0]!.id} --revision 200`,
+        hint: `${backups[0]!.id} contains it, but it is suspect: CORRUPT was active: \`etcd-warden restore ${backups[0]!.id} --revision 200\``,
       }),
     );
   });

@@ -120,7 +120,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
       'nothing-found',
       `no backup of ${catalog.cluster} is as old as ${time}: the oldest backup was taken at ${first.manifest.time}`,
       {
-        hint: `that backup also contains the older data, except what was changed or deleted before it was taken: ${command('etcd-warden', 'restore', first.id)}`,
+        hint: `that backup also contains the older data, except what was changed or deleted before it was taken: \`${command('etcd-warden', 'restore', first.id)}\``,
       },
     );
   const backup = newestEligible(catalog, before, `is as old as ${time}`);
@@ -193,7 +193,7 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
         hint:
           ineligible === undefined
             ? `the verified backups contain revisions ${rangesOf(eligible)}`
-            : `${ineligible.id} contains it, but ${defectOf(ineligible)}: ${command('etcd-warden', 'restore', ineligible.id, '--revision', String(revision))}`,
+            : `${ineligible.id} contains it, but ${defectOf(ineligible)}: \`${command('etcd-warden', 'restore', ineligible.id, '--revision', String(revision))}\``,
       },
     );
   }
@@ -231,7 +231,7 @@ export function explainChoice(
 ): ChosenBackup {
   const { manifest, id } = backup;
   if (revision !== undefined && !containsRevision(backup, revision)) {
-    const hint = `${id} contains revisions ${firstRevision(backup.manifest)} to ${manifest.revision}; to search all backups, give only the revision: ${command('etcd-warden', 'restore', '--revision', String(revision))}`;
+    const hint = `${id} contains revisions ${firstRevision(backup.manifest)} to ${manifest.revision}; to search all backups, give only the revision: \`${command('etcd-warden', 'restore', '--revision', String(revision))}\``;
     if (revision < firstRevision(backup.manifest))
       throw new WardenError('revision-compacted', `revision ${revision} is compacted in ${id}`, { hint });
     throw new WardenError('revision-future', `revision ${revision} is newer than the latest revision in ${id}`, { hint });

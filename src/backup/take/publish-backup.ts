@@ -70,7 +70,7 @@ function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: Check
     const accept = command('etcd-warden', 'accept-cluster', '--cluster', run.cluster.name);
     run.warn(
       'history-unclear',
-      `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
+      `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: \`${accept}\``,
     );
   }
   for (const clone of generationsOutlivedBy(run.catalog, assignment.lineage))

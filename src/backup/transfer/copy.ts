@@ -245,7 +245,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
       throw new WardenError(
         'verification-failed',
         `${from.name} delivered ${length} bytes of ${key} with SHA-256 ${sha256}, but the manifest records ${stored.bytes} bytes and ${stored.sha256}`,
-        { hint: `verify the copies: ${command('etcd-warden', 'verify', id)}` },
+        { hint: `verify the copies: \`${command('etcd-warden', 'verify', id)}\`` },
       );
     }
     accepted.resolve();

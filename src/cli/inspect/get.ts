@@ -37,8 +37,8 @@ export async function get(invocation: GetInvocation): Promise<CommandResult> {
     throw usageError(
       `no key or object was specified: ${args[0]} is interpreted as the backup`,
       args[0]?.startsWith('/') === true
-        ? command('etcd-warden', 'get', 'latest', args[0])
-        : 'etcd-warden get latest deployment/web -n shop',
+        ? `name the backup first: \`${command('etcd-warden', 'get', 'latest', args[0])}\``
+        : 'for example: `etcd-warden get latest deployment/web -n shop`',
     );
   const target = targetOf(invocation, targetArgs);
   if (options.putPrefix === true && target.certain) throw usageError('--put-prefix requires a key prefix');
@@ -142,7 +142,7 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
         'nothing-found',
         `the cluster has no key ${displayKey(key)}${requested === undefined ? '' : ` at revision ${requested}`}`,
         {
-          hint: `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...targetArgs)}`,
+          hint: `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs)}\``,
         },
       )
     );
@@ -152,7 +152,7 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
     if (cause.code === 'revision-future')
       throw new WardenError('usage', `the cluster has not reached revision ${requested} yet`, { cause });
     if (cause.code !== 'revision-compacted') throw cause;
-    const hint = `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...targetArgs, '--revision', String(requested))}`;
+    const hint = `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs, '--revision', String(requested))}\``;
     throw new WardenError(cause.code, `revision ${requested} has been compacted in the running cluster`, { hint, cause });
   } finally {
     live.close();
@@ -261,7 +261,7 @@ export async function notFound(
     return new WardenError('nothing-found', `${name} was deleted at revision ${change.main}`, {
       hint: readable
         ? `to see the last value, add --revision ${before}`
-        : 'an older backup may contain it: etcd-warden history ID KEY --all',
+        : 'an older backup may contain it: `etcd-warden history ID KEY --all`',
     });
   }
   const first = entry?.revisions.find(({ tombstone }) => !tombstone);

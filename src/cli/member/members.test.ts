@@ -48,7 +48,7 @@ test('lists all members, and foreign etcd instances at their addresses', () => {
     'note: the CORRUPT alarm is active for m2',
     'note: the NOSPACE alarm is active for ff, which is not a member',
     'note: the CORRUPT alarm is active',
-    'note: http://10.0.0.3:2379, an address of m3, belongs to a different cluster (bad); if this member was started as a new cluster by mistake: etcd-warden member replace m3',
+    'note: http://10.0.0.3:2379, an address of m3, belongs to a different cluster (bad); if this member was started as a new cluster by mistake: `etcd-warden member replace m3`',
     'note: http://10.0.0.8:2379 belongs to 8, which is not a current member',
     'note: without quorum, the member list may be out of date',
     'note: something to know',

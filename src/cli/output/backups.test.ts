@@ -99,7 +99,7 @@ describe('catalog notes', () => {
     expect(notes).toEqual([
       'store nfs could not be listed: no route',
       's3: prod/x: foreign (not a name of ours)',
-      'generation 2 (def, cluster c1, since id1) is not accepted, so no older backup is removed; if this is the right cluster: etcd-warden accept-cluster --cluster prod',
+      'generation 2 (def, cluster c1, since id1) is not accepted, so no older backup is removed; if this is the right cluster: `etcd-warden accept-cluster --cluster prod`',
     ]);
   });
 
@@ -107,7 +107,9 @@ describe('catalog notes', () => {
     const generations = [{ lineage: 'def', clusterId: 'c1', firstId: 'b2', accepted: false, released: false }];
     const emptied = backup({ id: 'b2', emptiedAfter: 'b1', manifest: { ...sampleManifest(), lineage: 'def', empty: true } });
     const backups = [backup({ id: 'b1' }), emptied];
-    expect(catalogNotes({ ...empty, generations, backups })[0]).toMatch(/`etcd-warden recover b1`.*on purpose: etcd-warden accept-cluster/);
+    expect(catalogNotes({ ...empty, generations, backups })[0]).toMatch(
+      /`etcd-warden recover b1`.*on purpose: `etcd-warden accept-cluster/,
+    );
     expect(catalogNotes({ ...empty, generations, backups: [...backups, backup({ id: 'b3' })] })[0]).not.toContain('recover');
   });
 

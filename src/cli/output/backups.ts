@@ -175,14 +175,14 @@ function dataLossText(catalog: Catalog, lineage: string, acceptCommand: string):
   const newest = catalog.backups.findLast((backup) => !isImported(backup));
   const loss = dataLossOf(catalog, newest);
   if (loss?.emptied.manifest.lineage !== lineage) return undefined;
-  return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: ${acceptCommand}`;
+  return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
 }
 
 /** Lists problems in the catalog that the operator should know about. */
 export function catalogNotes(catalog: Catalog): string[] {
   const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
-  const accept = `if this is the right cluster: ${acceptCommand}`;
+  const accept = `if this is the right cluster: \`${acceptCommand}\``;
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
@@ -217,7 +217,7 @@ export function catalogNotes(catalog: Catalog): string[] {
       .filter(({ accepted }) => !accepted)
       .map(({ id }) =>
         newerData.get(id) !== undefined
-          ? `${id} has a lower revision than the earlier backup ${newerData.get(id)}, so it is used only by its ID. To let retention remove it once the cluster works again: ${acceptCommand}`
+          ? `${id} has a lower revision than the earlier backup ${newerData.get(id)}, so it is used only by its ID. To let retention remove it once the cluster works again: \`${acceptCommand}\``
           : `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
       ),
     ...backups.flatMap((backup) => uncertainTimeText(backup) ?? []),

@@ -65,7 +65,7 @@ export async function objectMissingError(
       elsewhere.length > 0
         ? `it exists in ${elsewhere.slice(0, MAX_NAMESPACES).map(safeLine).join(', ')}${elsewhere.length > MAX_NAMESPACES ? ' and others' : ''}: add ${command('-n', elsewhere[0]!)}`
         : similar === undefined
-          ? `a backup may contain it: ${command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...(resource.namespaced ? ['-n', namespace] : []), ...(registry === undefined ? [] : ['--etcd-prefix', registry || '/']), '--all')}`
+          ? `a backup may contain it: \`${command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...(resource.namespaced ? ['-n', namespace] : []), ...(registry === undefined ? [] : ['--etcd-prefix', registry || '/']), '--all')}\``
           : `a similar name: ${safeLine(similar)}`,
   });
 }

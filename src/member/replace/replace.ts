@@ -238,7 +238,7 @@ function refuseControlCharacters(state: ReplaceState): void {
   const id = (old ?? fresh)?.id;
   throw refused(
     `the member name ${JSON.stringify(name)} contains control characters, which could inject a line into the plan`,
-    `remove the member by its ID, and add it with a different name: ${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}`,
+    `remove the member by its ID, and add it with a different name: \`${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}\``,
   );
 }
 

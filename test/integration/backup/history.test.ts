@@ -98,6 +98,20 @@ describe('two clusters behind one name', () => {
     expect(left).toHaveLength(2);
   });
 
+  test.each([
+    ['list', 'accept-cluster --cluster main'],
+    ['get /fill/00000001', 'get latest /fill/00000001'],
+  ])('without a configuration file, `%s` suggests a command that works as printed', async (typed, suggested) => {
+    await subjectOf(before).backup();
+    const subject = subjectOf(after);
+    await subject.backup({ onNewGeneration: 'open' });
+    const { stdout, stderr } = await runInProcess([...typed.split(' '), '--from', subject.disk]);
+    const [, printed = ''] = /`etcd-warden ([^`]+)`/.exec(stdout + stderr) ?? [];
+    expect(printed, stdout + stderr).toBe(`${suggested} --from ${subject.disk}`);
+    const followed = await runInProcess(printed.split(' '));
+    expect(followed.code, followed.stderr).toBe(0);
+  });
+
   test.each(['accept-cluster', 'backup'] as const)(
     'a generation that a daemon opened is shown, and nothing is pruned across it until `%s` accepts it',
     async (command) => {

@@ -43,7 +43,7 @@ export const definition = defineCommand({
         return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context.signal) };
       }
       if (usable.length === 0) {
-        if (id !== undefined && differing.length > 0) throw refused(notes[0]!, `compare them: ${command('etcd-warden', 'show', id)}`);
+        if (id !== undefined && differing.length > 0) throw refused(notes[0]!, `compare them: \`${command('etcd-warden', 'show', id)}\``);
         const done = id === undefined ? 'every backup' : `every backup whose ID starts with ${id}`;
         return { json: { ...result, signed: [] }, text: [`nothing to sign: this key has signed ${done}`, labelled('note', notes)] };
       }
