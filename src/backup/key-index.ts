@@ -25,10 +25,10 @@ import type { Manifest } from '../format/types.ts';
 import { buildKeyIndex } from '../inspect/index/build.ts';
 import type { CollectedRecords } from '../inspect/index/collect.ts';
 import { subjectOf } from '../inspect/index/open.ts';
-import { command } from '../util/quote.ts';
 import { temporaryName } from '../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
+import { verifyHint } from '../catalog/verify-hint.ts';
 import { confirmStored } from './take/confirm.ts';
 import { storedFields } from './take/manifest.ts';
 import { prepareSpoolDirectory } from './take/spool-directory.ts';
@@ -246,7 +246,7 @@ async function withStoredBackup<Result>(
         const found = sha256.digest('hex');
         if (found === manifest.plain.sha256) return;
         throw new WardenError('verification-failed', `content of ${key}: SHA-256 ${found}, but ${manifest.plain.sha256} was written`, {
-          hint: `verify the copies: \`${command('etcd-warden', 'verify', manifest.id)}\``,
+          hint: verifyHint(manifest.id),
         });
       },
     });

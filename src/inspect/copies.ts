@@ -5,6 +5,7 @@ import { asError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
+import { verifyHint } from '../catalog/verify-hint.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 type CopyOptions = Pick<OpenSnapshotOptions, 'stores' | 'identities' | 'signal' | 'store' | 'note'>;
@@ -101,7 +102,7 @@ async function openCopy({ id, cluster, manifest }: Backup, store: Store, options
     'verification-failed',
     `${key} has ${archive.size} uncompressed bytes, but its manifest records ${manifest.plain.bytes}`,
     {
-      hint: `verify the copies: \`${command('etcd-warden', 'verify', id)}\``,
+      hint: verifyHint(id),
     },
   );
 }

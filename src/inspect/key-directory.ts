@@ -3,6 +3,7 @@ import { openBolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
 import { command } from '../util/quote.ts';
+import { verifyHint } from '../catalog/verify-hint.ts';
 import { isIndexSigned, openKeyIndex } from './index/open.ts';
 import { scanDirectory } from './scan.ts';
 import { inspectScratch } from './scratch.ts';
@@ -51,7 +52,7 @@ async function checkRevision({ backup, name, file }: OpenedSnapshot, signal: Abo
     'verification-failed',
     `${name} ends at revision ${revision}, but its manifest records ${backup.manifest.revision}`,
     {
-      hint: `verify the copies: \`${command('etcd-warden', 'verify', name)}\``,
+      hint: verifyHint(name),
     },
   );
 }

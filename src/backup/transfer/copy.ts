@@ -30,6 +30,7 @@ import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/spool-directory.ts';
 import { tryParseJson } from '../../util/fallback.ts';
+import { verifyHint } from '../../catalog/verify-hint.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';
 
@@ -245,7 +246,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
       throw new WardenError(
         'verification-failed',
         `${from.name} delivered ${length} bytes of ${key} with SHA-256 ${sha256}, but the manifest records ${stored.bytes} bytes and ${stored.sha256}`,
-        { hint: `verify the copies: \`${command('etcd-warden', 'verify', id)}\`` },
+        { hint: verifyHint(id) },
       );
     }
     accepted.resolve();

@@ -60,14 +60,19 @@ export async function objectMissingError(
   const similar = closest(name, names);
   const where = resource.namespaced ? ` in namespace ${safeLine(namespace)}` : '';
   const object = `${resource.singular} ${safeLine(name)}`;
-  return new WardenError('nothing-found', `${source} has no ${object}${where}`, {
-    hint:
-      elsewhere.length > 0
-        ? `it exists in ${elsewhere.slice(0, MAX_NAMESPACES).map(safeLine).join(', ')}${elsewhere.length > MAX_NAMESPACES ? ' and others' : ''}: add ${command('-n', elsewhere[0]!)}`
-        : similar === undefined
-          ? `a backup may contain it: \`${command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...(resource.namespaced ? ['-n', namespace] : []), ...(registry === undefined ? [] : ['--etcd-prefix', registry || '/']), '--all')}\``
-          : `a similar name: ${safeLine(similar)}`,
-  });
+  const missing = (hint: string): WardenError => new WardenError('nothing-found', `${source} has no ${object}${where}`, { hint });
+  if (elsewhere.length > 0) return missing(otherNamespacesHint(elsewhere));
+  if (similar !== undefined) return missing(`a similar name: ${safeLine(similar)}`);
+  const namespaceFlag = resource.namespaced ? ['-n', namespace] : [];
+  const prefixFlag = registry === undefined ? [] : ['--etcd-prefix', registry || '/'];
+  const search = command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...namespaceFlag, ...prefixFlag, '--all');
+  return missing(`a backup may contain it: \`${search}\``);
+}
+
+function otherNamespacesHint(namespaces: readonly string[]): string {
+  const listed = namespaces.slice(0, MAX_NAMESPACES).map(safeLine).join(', ');
+  const more = namespaces.length > MAX_NAMESPACES ? ' and others' : '';
+  return `it exists in ${listed}${more}: add ${command('-n', namespaces[0]!)}`;
 }
 
 export function unknownKind(text: string, source: string): WardenError {

@@ -154,7 +154,8 @@ export async function listLeftovers(pods: readonly string[], signal: AbortSignal
     const pod = basename(argv[0] ?? '');
     if (!pods.includes(pod) || !argv.some((arg) => arg.includes(`=${dirname(MANIFESTS)}/`))) continue;
     // A unit can have the same command, but it sees the host's files.
-    const isContainer = !(await isSameFile('/', `/proc/${pid}/root/usr`, '/usr'));
+    const processRoot = join('/proc', String(pid), 'root');
+    const isContainer = !(await isSameFile('/', join(processRoot, 'usr'), '/usr'));
     if (isContainer && (await isInOwnNetwork(pid, '/')) && (await locateManifest(pod)) === undefined) found.push({ pod, pid });
   }
   return found;
