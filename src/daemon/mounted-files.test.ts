@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseMounts } from '../data-dir/mounts.ts';
+import { parseMounts } from '../util/mounts.ts';
 import { MountedFiles, type MountedCluster } from './mounted-files.ts';
 
 const PKI = '/var/lib/rancher/k3s/server/tls/etcd';

@@ -10,7 +10,7 @@
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
-import { type Mount, readMounts } from '../data-dir/mounts.ts';
+import { type Mount, readMounts } from '../util/mounts.ts';
 
 export type MountedCluster = Pick<ClusterConfig, 'name' | 'endpoints' | 'dialTimeoutMs' | 'tls' | 'kubernetes'>;
 

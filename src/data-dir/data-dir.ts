@@ -11,7 +11,7 @@ import { type Damage, findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { databaseOf, isHoldLink } from './hold-link.ts';
 import { findProcessUsing } from './in-use.ts';
-import { mountIn, readMounts } from './mounts.ts';
+import { mountIn, readMounts } from '../util/mounts.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 import { findExisting } from './paths.ts';

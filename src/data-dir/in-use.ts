@@ -8,7 +8,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runBinary } from '../util/run-binary.ts';
 import { orUndefined } from '../util/fallback.ts';
-import { formatDevice, isWithin, mountOf, readMounts } from './mounts.ts';
+import { formatDevice, isWithin, mountOf, readMounts } from '../util/mounts.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */

@@ -5,7 +5,7 @@
 import { opendir, readdir, realpath } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import type { Config } from '../config/types.ts';
-import { isWithin } from './mounts.ts';
+import { isWithin } from '../util/mounts.ts';
 import { isMovedAway } from './moved-away.ts';
 
 /** A path that must keep working after the old data has been moved aside. */

@@ -4,7 +4,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import type { DataPaths } from './data-dir.ts';
 import { exists } from './files.ts';
 import { isMemberDirectory } from './member-directory.ts';
-import { isWithin } from './mounts.ts';
+import { isWithin } from '../util/mounts.ts';
 import { isMovedAway } from './moved-away.ts';
 import { resolveLinks } from './paths.ts';
 

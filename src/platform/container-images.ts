@@ -4,7 +4,7 @@
  */
 import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isWithin } from '../data-dir/mounts.ts';
+import { isWithin } from '../util/mounts.ts';
 import { runBinary } from '../util/run-binary.ts';
 import { tryParseJson } from '../util/fallback.ts';
 import { exists, readText } from './instances/files.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
 import { type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { isWithin } from '../data-dir/mounts.ts';
+import { isWithin } from '../util/mounts.ts';
 import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';

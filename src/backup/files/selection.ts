@@ -3,7 +3,7 @@ import { realpath } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { pathsOfFiles } from '../../config/formats/file-sets.ts';
 import { asError } from '../../errors.ts';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { isMissing } from '../../platform/instances/files.ts';
 import { type FlagFile, listFlagFiles } from '../../platform/instances/flag-files.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -10,7 +10,7 @@ import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
-import { mountOf, readMounts } from '../../data-dir/mounts.ts';
+import { mountOf, readMounts } from '../../util/mounts.ts';
 import { serializeDiskCalls } from '../../store/local/disk-timeout.ts';
 import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
 import { requireHeadroom } from '../../store/local/headroom.ts';

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { packConfig } from '../../config/pack.ts';
 import type { Config, StoreConfig } from '../../config/types.ts';
-import { readMounts } from '../../data-dir/mounts.ts';
+import { readMounts } from '../../util/mounts.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { type ChildOptions, KILL_TIMEOUT_MS, describeJob, runInChild } from './child-process.ts';
 import type { DiskMonitor, ProbeDisk } from './disk-monitor.ts';

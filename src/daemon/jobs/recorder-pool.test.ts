@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterConfig, recordingLogger, settle } from '../../../test/support/daemon-fakes.ts';
 import type { ProgressEvent } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
-import { parseMounts } from '../../data-dir/mounts.ts';
+import { parseMounts } from '../../util/mounts.ts';
 import { JobKilled } from './child-process.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
 import { disksOf, RecorderPool } from './recorder-pool.ts';

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { changesDirectory } from '../../changes/recorder-state.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { WardenError } from '../../errors.ts';
-import { type Mount, mountOf } from '../../data-dir/mounts.ts';
+import { type Mount, mountOf } from '../../util/mounts.ts';
 import { JobKilled } from './child-process.ts';
 import { type HostedJobOptions, type OpenProcess, SharedProcess } from './shared-process.ts';
 

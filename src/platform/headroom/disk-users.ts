@@ -3,7 +3,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
-import { isWithin, type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
+import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { listRunningInstances } from '../instances/list.ts';

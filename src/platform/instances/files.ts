@@ -2,7 +2,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { orUndefined } from '../../util/fallback.ts';

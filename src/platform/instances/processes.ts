@@ -4,7 +4,7 @@
  */
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isWithin, type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
+import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { valueOf } from '../settings.ts';
 import { assignmentOf, isEtcdBinary, isServer } from './command-line.ts';
 import { exists, isSameFile, listNames } from './files.ts';

@@ -1,6 +1,6 @@
 /** Decides what keeps etcd from starting on this host, now or after a reboot. Pure. */
 import { dirname } from 'node:path';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';

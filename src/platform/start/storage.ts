@@ -2,7 +2,7 @@
 import { lstat, stat, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { findWriteObstacle } from '../../data-dir/files.ts';
-import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../data-dir/mounts.ts';
+import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../util/mounts.ts';
 import { findExisting, resolveLinks } from '../../data-dir/paths.ts';
 import { exists, listNames, readText } from '../instances/files.ts';
 import type { Directories } from '../instances/types.ts';

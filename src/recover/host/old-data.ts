@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists, readFileHead } from '../../data-dir/files.ts';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { Renames } from '../../data-dir/renames.ts';
 import { listNames, listSetAside, locateSetAside } from '../../data-dir/set-aside.ts';

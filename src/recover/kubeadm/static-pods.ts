@@ -1,6 +1,6 @@
 /** Plans the static pods of a new control plane: their manifests, and the files that they read. */
 import { join } from 'node:path';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { refused } from '../../errors.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { manifestOf, MANIFESTS } from '../../platform/static-pods.ts';

@@ -12,7 +12,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
 import { databaseOf } from '../../data-dir/hold-link.ts';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';

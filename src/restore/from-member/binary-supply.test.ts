@@ -2,7 +2,7 @@ import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
-import { parseMounts } from '../../data-dir/mounts.ts';
+import { parseMounts } from '../../util/mounts.ts';
 import { findBinarySupply, findLogEtcd } from './binary-supply.ts';
 
 const mounts = (...hardened: readonly string[]) =>

@@ -2,7 +2,7 @@
 import { mkdtemp, readlink, realpath, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { asError, refused } from '../../errors.ts';
-import { type Mount, mountOf, readMounts } from '../../data-dir/mounts.ts';
+import { type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { copyFromImage, type ImageFile } from '../../platform/container-images.ts';
 import { readUnitBinary } from '../../platform/instances/binary.ts';
 import { listInstances } from '../../platform/instances/list.ts';

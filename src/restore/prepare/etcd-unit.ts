@@ -1,6 +1,6 @@
 /** Reads what the systemd unit that will start etcd needs from the restored directories. */
 import { dirname } from 'node:path';
-import { isWithin } from '../../data-dir/mounts.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { isRoot, type Owner } from '../../data-dir/owner.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { isDenied } from '../../platform/start/tools.ts';

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { refused, usageError, WardenError } from '../../../errors.ts';
 import { findWriteObstacle } from '../../../data-dir/files.ts';
 import { findProcessUsing } from '../../../data-dir/in-use.ts';
-import { isWithin } from '../../../data-dir/mounts.ts';
+import { isWithin } from '../../../util/mounts.ts';
 import { isMovedAway } from '../../../data-dir/moved-away.ts';
 import { findNearbyDataDirs } from '../../../data-dir/nearby.ts';
 import { findTrappedPath, type NeededPath } from '../../../data-dir/other-files.ts';

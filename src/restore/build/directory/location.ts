@@ -9,7 +9,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { asError, refused } from '../../../errors.ts';
 import { findWriteObstacle } from '../../../data-dir/files.ts';
 import { isMovedAway } from '../../../data-dir/moved-away.ts';
-import { isWithin, mountIn, readMounts, type Mount } from '../../../data-dir/mounts.ts';
+import { isWithin, mountIn, readMounts, type Mount } from '../../../util/mounts.ts';
 import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
 import { command } from '../../../util/quote.ts';
 import type { BuildTarget } from '../types.ts';

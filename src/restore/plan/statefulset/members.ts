@@ -9,7 +9,7 @@ import { formatInitialCluster, type InitialCluster, parseInitialCluster } from '
 import { PLACEHOLDER } from '../../build/targets.ts';
 import { hostOf } from '../shell.ts';
 import type { PlanTarget } from '../types.ts';
-import { isWithin } from '../../../data-dir/mounts.ts';
+import { isWithin } from '../../../util/mounts.ts';
 import { ORDINAL, type PodMember } from './types.ts';
 
 export interface MemberOverrides {
