@@ -12,6 +12,12 @@ export function verdictOf({ code }: Finding): Verdict {
   return FINDINGS[code].verdict;
 }
 
+/** Whether `doctor --strict` fails because of this check. */
+export function failsStrictly({ verdict, findings, gaps }: CheckReport): boolean {
+  const isOnlyAdvisory = findings.length > 0 && gaps.length === 0 && findings.every(({ code }) => FINDINGS[code].advisory === true);
+  return verdict !== 'ok' && !isOnlyAdvisory;
+}
+
 /** The verdict is that of the worst finding. Without findings, a gap makes it `unknown`. */
 export function reportOf(
   check: CheckName,

@@ -13,6 +13,8 @@ export interface Reason {
 export interface ReadyReport {
   readonly ready: boolean;
   readonly reasons: readonly Reason[];
+  /** Warnings about the quota, which do not affect `ready`. Absent if there are none. */
+  readonly warnings?: readonly Reason[];
   readonly clusters: Readonly<
     Record<
       string,

@@ -14,6 +14,7 @@ import { growthSinceLastRun } from './planner/quota/growth.ts';
 import { needsLiveCount } from './planner/quota/pressure.ts';
 import type { ClusterState, Growth } from './planner/types.ts';
 import { openRecord, type MaintenanceRecordStore } from './record/maintenance-record.ts';
+import { recentGrowthOf } from './recent-growth.ts';
 import { readRecordedRevision } from './recorded-revision.ts';
 import { marksOf, readStoredTimes } from './revision-times.ts';
 import { samplesFile } from './samples.ts';
@@ -82,11 +83,13 @@ export async function withResources<T>(
     let live: Promise<ClusterState['live']> | undefined;
     const probe = async (inner: AbortSignal): Promise<Observation> => {
       const { state, notes } = await observer.probe(inner);
-      if (needsLiveCount(state)) live ??= countLiveData(access, state, kind === 'trim', inner);
+      const recentGrowth = recentGrowthOf(samples, state);
+      const isCounted = request.countsLiveData === true || needsLiveCount({ ...state, growth: state.growth ?? recentGrowth });
+      if (isCounted) live ??= countLiveData(access, state, kind === 'trim', inner);
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
       return {
         notes: [...notes, ...stored.notes],
-        state: { ...state, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
+        state: { ...state, recentGrowth, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
       };
     };
     try {

@@ -8,7 +8,6 @@ import { policyOf, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
 import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
 import type { MemberState, Plan } from './planner/types.ts';
-import { quotaWarningOf } from './planner/quota/notices.ts';
 import { samplesFile } from './samples.ts';
 import type { Samples, Observation } from './types.ts';
 import type { Prefetched } from './resources.ts';
@@ -22,8 +21,6 @@ export interface MaintenanceReport {
   readonly samples: Samples;
   /** The members for which etcd's own fragmentation alert fires. */
   readonly fragmented?: readonly AlertedMember[];
-  /** Set if live data fills the quota, or the quota allows less history than its owner wants. */
-  readonly quotaWarning?: string | undefined;
 }
 
 /** The quota forecast for the member that will reach its quota first. */
@@ -50,8 +47,7 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
     ]);
     const policy = policyOf(cluster.maintenance, false);
     const fragmented = alertedMembers(observation.state, policy);
-    const quotaWarning = quotaWarningOf(observation.state, policy);
-    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, quotaWarning };
+    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented };
   } catch (error) {
     context.signal.throwIfAborted();
     if (!isTimeUp(signal)) throw error;

@@ -1,5 +1,5 @@
 /** Types shared across the maintenance code. The planner has its own types. */
-import type { Action, ClusterState, Growth, Notice, Plan, Quota, RevisionMark, Work } from './planner/types.ts';
+import type { Action, ClusterState, Growth, Notice, Plan, Quota, QuotaWarning, RevisionMark, Work } from './planner/types.ts';
 
 export interface MaintainRequest {
   readonly cluster: string;
@@ -13,6 +13,8 @@ export interface MaintainRequest {
   readonly withoutDaemon?: boolean;
   /** The growth that the daemon has measured. */
   readonly growth?: Growth | undefined;
+  /** Counts the live keys even far from the quota. */
+  readonly countsLiveData?: boolean;
 }
 
 export interface Observation {
@@ -51,6 +53,8 @@ export interface RoundResult {
   /** The last maintenance of the cluster by any etcd-warden process. */
   readonly last?: LastDone;
   readonly notices?: readonly Notice[];
+  /** The warnings that hold after the round. */
+  readonly quotaWarnings?: readonly QuotaWarning[];
   readonly failure: { readonly code: string; readonly message: string; readonly hint: string | undefined } | undefined;
 }
 

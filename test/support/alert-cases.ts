@@ -144,6 +144,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdCorrupt: gauge('etcd_warden_etcd_alarms', `${C},alarm="corrupt"`, 1, 0),
   EtcdMembersDisagree: gauge('etcd_warden_members_disagree', C, 1, 0),
   EtcdQuotaSoonReached: gauge('etcd_warden_etcd_quota_reached_timestamp_seconds', C, 250_000, 900_000),
+  EtcdLiveDataGrows: gauge('etcd_warden_finding', `${C},code="live-data-grows",verdict="warn"`, 1, 0),
   EtcdFullOfLiveData: {
     fires: {
       [`etcd_warden_etcd_quota_share{${C}}`]: `0.9${LONG}`,

@@ -63,6 +63,15 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       check: '`etcd-warden keys latest --summary` shows how much is live data and how much is history.',
     },
     {
+      name: 'EtcdLiveDataGrows',
+      finding: 'live-data-grows',
+      // A flood can reach the quota within a minute, so the alert does not wait.
+      expr: reported('live-data-grows'),
+      severity: 'warning',
+      summary: 'Live data is filling the quota of {{ $labels.cluster }}',
+      check: "`etcd-warden status` on the daemon's host names the top writer, and the time left.",
+    },
+    {
       name: 'EtcdWardenMaintenanceRefused',
       finding: 'maintenance-refused',
       expr: `${maxOverActiveDaemons(`etcd_warden_maintenance_refused{rule!~"${[...EXPECTED_REFUSALS].join('|')}"}`, 'cluster, rule')} == 1`,

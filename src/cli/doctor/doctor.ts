@@ -1,6 +1,6 @@
 /** Implements the `doctor` command. */
 import { runDoctor } from '../../doctor/run-checks.ts';
-import { worst } from '../../doctor/report.ts';
+import { failsStrictly, worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
 import { ERRORS } from '../../errors.ts';
@@ -21,7 +21,7 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
   if (upgradeTo !== undefined) parseTarget(upgradeTo);
   const doctorRun = await runDoctor(cluster, { by: 'operator', checks: CHECKS, upgradeTo }, context);
   const verdict = worst(doctorRun.checks.map((check) => check.verdict));
-  const fails = verdict === 'bad' || (options.strict === true && verdict !== 'ok');
+  const fails = verdict === 'bad' || (options.strict === true && doctorRun.checks.some(failsStrictly));
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), loaded.warnings),

@@ -30,7 +30,6 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, forecast
       : `${steps}${pauseText(plan.action, state)}${enabled ? '' : '; run it manually, because maintenance.enabled is off'}`;
   return [
     compactionText(maintenance, nowMs),
-    maintenance.quotaWarning && `warning: ${maintenance.quotaWarning}`,
     `maintenance: ${next}`,
     refusalsText(
       plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !BENIGN_RULES.has(rule)),

@@ -5,7 +5,7 @@
  */
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import type { Rule } from '../../maintenance/planner/types.ts';
+import type { QuotaWarning, Rule } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { retryDelayMs } from '../clock.ts';
@@ -32,6 +32,8 @@ export interface MaintenanceStatus {
   readonly last: (RoundSummary & { readonly atMs: number; readonly cause: string }) | undefined;
   /** Set if the last round failed before it had a plan. */
   readonly error: Failure | undefined;
+  /** Undefined if no round has run recently. */
+  readonly quotaWarnings?: readonly QuotaWarning[] | undefined;
 }
 
 /** Without an election, two daemons may start a round together. The jitter lets one of them go first. */
@@ -186,6 +188,7 @@ export class MaintenanceSchedule {
       nextMs: enabled && Number.isFinite(nextMs) ? nextMs : undefined,
       last: this.#last,
       error: this.#error,
+      quotaWarnings: this.notices.quotaWarnings,
     };
   }
 
@@ -246,7 +249,7 @@ export class MaintenanceSchedule {
 
   #handleRound(result: RoundResult, cause: Cause): void {
     const round = summaryOf(result);
-    this.notices.report(result.notices ?? []);
+    this.notices.reportFullRound(result);
     const { clock, logger, metrics } = this.#context;
     const nowMs = clock.now();
     const before = this.#last;

@@ -60,7 +60,8 @@ export async function runOnce({ clusters, inPod }: OnceRequest, context: JobCont
   // Each pod of a CronJob has a different host name.
   const sender = inPod ? 'job' : hostname();
   for (const { cluster, parts, status, notices } of finished) {
-    const assessed = await assess(status, stuck, context);
+    // `quotaConditionsOf` sends this finding as `quota-soon`, which receivers match on.
+    const assessed = (await assess(status, stuck, context)).filter(({ code }) => code !== 'live-data-grows');
     const conditions = withFailedParts(cluster.name, [...assessed, ...quotaConditionsOf(cluster.name, notices)], parts.filter(hasFailed));
     await notify({ cluster, conditions, sender, ttlMs: status.maxAgeMs }, context);
   }

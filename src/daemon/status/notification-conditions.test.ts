@@ -44,6 +44,17 @@ describe('a notification is sent', () => {
     expect(conditionsOf([status({ maintenance: { ...refused('member-down'), enabled: false } })], report())).toEqual([]);
   });
 
+  test('about a flood of live data at once, and about a cut without the long delay', () => {
+    const findings = [
+      { code: 'live-data-grows', measured: 'etcd rejects writes in 50s' },
+      { code: 'history-cut', measured: 'it was cut' },
+    ] as const;
+    expect(conditionsOf([status()], report(), { prod: findings })).toEqual([
+      { cluster: 'prod', code: 'live-data-grows', severity: 'warning', text: 'etcd rejects writes in 50s', urgent: true },
+      { cluster: 'prod', code: 'history-cut', severity: 'warning', text: 'it was cut' },
+    ]);
+  });
+
   test('about problems that only a doctor run finds, if they persist', () => {
     const findings = [
       { code: 'certificate-expired', measured: 'm1: expired 2d ago' },

@@ -43,8 +43,11 @@ export function conditionsOf(
     const others = (findings[cluster] ?? []).filter(({ code }) => FINDINGS[code].unready !== true && !known.has(code));
     return [...transient, ...others].map(({ code, measured, steps }): Condition => {
       const condition = { cluster, code, severity: severityOf(code), text: measured, steps };
-      if (FINDINGS[code].urgent === true) return { ...condition, urgent: true };
-      return code === 'backup-failed' || code === 'backups-lost' ? condition : { ...condition, transient: true };
+      // A flood of live data can reach the quota within a minute.
+      if (FINDINGS[code].urgent === true || code === 'live-data-grows') return { ...condition, urgent: true };
+      return code === 'backup-failed' || code === 'backups-lost' || FINDINGS[code].advisory === true
+        ? condition
+        : { ...condition, transient: true };
     });
   });
   return [...reasons, ...warnings];

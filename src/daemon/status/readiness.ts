@@ -10,6 +10,7 @@ import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport, Reason } from '../../http/types.ts';
 import { stepJson } from '../../step.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { assessStatus } from './cluster-findings.ts';
 import { clockIsSet } from '../cluster/slots.ts';
@@ -48,9 +49,13 @@ export function readiness(clusters: readonly ClusterStatus[], health: DaemonHeal
     }),
     ...pending.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING_MESSAGE })),
   ];
+  const warnings = assessed.flatMap(({ status: { cluster }, assessment: { findings } }) =>
+    findings.filter(({ code }) => FINDINGS[code].advisory === true).map((finding): Reason => ({ cluster, ...reasonOf(finding) })),
+  );
   return {
     ready: reasons.length === 0,
     reasons,
+    ...(warnings.length > 0 && { warnings }),
     clusters: Object.fromEntries(assessed.map(({ status, assessment }) => [status.cluster, summary(status, assessment, nowMs)])),
   };
 }

@@ -1,7 +1,7 @@
 /** The input of the assessment. The daemon has these facts in memory, and a command gathers them when it runs. */
 import type { RecordingReport } from '../../changes/recorder/recording-report.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import type { Refusal } from '../../maintenance/planner/types.ts';
+import type { QuotaWarning, Refusal } from '../../maintenance/planner/types.ts';
 import type { SuccessionState } from '../../backup/succession/types.ts';
 import type { BackupFacts, Failure } from '../backups/facts.ts';
 import type { Finding } from '../types.ts';
@@ -52,6 +52,8 @@ export interface MaintenanceFacts {
   readonly signals: Readonly<Partial<Record<'noQuorum' | 'isCutOff' | 'corrupt' | 'noSpace', boolean | undefined>>> | undefined;
   readonly last: MaintenanceRound | undefined;
   readonly error: Failure | undefined;
+  /** Undefined if no round has run recently. The last doctor run then provides them. */
+  readonly quotaWarnings?: readonly QuotaWarning[] | undefined;
 }
 
 interface MaintenanceRound {

@@ -9,6 +9,7 @@ import { failureText } from '../backups/facts.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { DISK_CODES, diskFindings } from '../quota/disk.ts';
+import { QUOTA_WARNING_CODES, warningFinding } from '../quota/warnings.ts';
 import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
 import type { MaintenanceFacts, MonitoringFacts } from './facts.ts';
@@ -65,18 +66,20 @@ export function monitoredFindings(
 /** Adds what only a doctor run finds. Where the daemon has newer facts, the doctor run contributes only its remedy. */
 export function withDoctorRun(
   current: readonly Finding[],
-  { mode, doctorFindings }: MonitoringFacts,
+  { mode, maintenance, doctorFindings }: MonitoringFacts,
   view: ClusterView | undefined,
 ): Finding[] {
   function hasNewerFacts({ code }: Finding): boolean {
     if (DAEMON_EVALUATED_CODES.has(code)) return true;
+    if (QUOTA_WARNING_CODES.has(code)) return maintenance.quotaWarnings !== undefined;
     if (view === undefined) return false;
     return mode === 'immediate' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member';
   }
   const updated = current.map((finding) => withRemedyOf(doctorFindings, finding));
   const remembered = doctorFindings.filter((finding) => !hasNewerFacts(finding));
+  const warnings = maintenance.quotaWarnings?.map(warningFinding) ?? [];
   // The assessment puts the causes first.
-  return [...updated, ...remembered].filter(({ role }) => role !== 'cause');
+  return [...updated, ...warnings, ...remembered].filter(({ role }) => role !== 'cause');
 }
 
 function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Finding {

@@ -8,6 +8,7 @@ import { loadContents } from '../quota/contents.ts';
 import { quotaFacts } from '../quota/facts.ts';
 import { forecastText, fullest, IN_DANGER, isQuotaAssumed, evaluateQuota, usedText } from '../quota/evaluate.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
+import { warningFinding } from '../quota/warnings.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import { wardenCommand } from '../rolling/command-builders.ts';
@@ -35,9 +36,8 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   const isInDanger = evaluateQuota(known).some(({ code }) => IN_DANGER.has(code));
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
   const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
-  // A finding says more than the warning of `status`.
-  const warning = isInDanger ? undefined : report.quotaWarning;
-  return reportOf('quota', { measured: measuredText(allFacts, warning, by), findings, gaps: gapsOf(allFacts) });
+  const warnings = (facts.warnings ?? []).map(warningFinding);
+  return reportOf('quota', { measured: measuredText(allFacts, by), findings: [...findings, ...warnings], gaps: gapsOf(allFacts) });
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
@@ -75,11 +75,11 @@ export function loadCatalog({
   return listing;
 }
 
-function measuredText(facts: QuotaFacts, warning: string | undefined, by: CheckContext['by']): string {
+function measuredText(facts: QuotaFacts, by: CheckContext['by']): string {
   const member = fullest(facts.state);
   if (member === undefined) return 'no member reports its database size';
-  // These can name keys, so the daemon's reports omit them.
-  const details = by === 'operator' ? [largestPrefixText(facts), warning] : [];
+  // This names keys, so the daemon's reports omit it.
+  const details = by === 'operator' ? [largestPrefixText(facts)] : [];
   return [usedText(member), forecastText(facts), ...details].filter((part) => part !== undefined).join('; ');
 }
 

@@ -1,6 +1,7 @@
 /** Builds the input for evaluating the quota from a maintenance probe of the members. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
+import { quotaWarningsOf } from '../../maintenance/planner/quota/notices.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { compactorOf, isMaintained } from './compactor.ts';
 import type { QuotaFacts } from './types.ts';
@@ -16,6 +17,7 @@ export function quotaFacts(
     plan,
     forecast,
     contents: undefined,
+    warnings: quotaWarningsOf(state, policyOf(maintenance, false)),
     compactor: compactorOf(state, maintenance),
     maintained: isMaintained(state, maintenance, { by, sampledMs: samples.sizes.at(-1)?.timeMs }),
   };

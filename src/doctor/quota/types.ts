@@ -1,4 +1,4 @@
-import type { ClusterState, Plan, Policy } from '../../maintenance/planner/types.ts';
+import type { ClusterState, Plan, Policy, QuotaWarning } from '../../maintenance/planner/types.ts';
 import type { QuotaForecast } from '../../maintenance/status.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
@@ -22,6 +22,7 @@ export interface QuotaFacts {
   readonly contents: Contents | undefined;
   /** A sentence about the largest writer, if the quota is at risk. */
   readonly writer?: string | undefined;
+  readonly warnings?: readonly QuotaWarning[];
   /** What compacts the history. Undefined if that is unknown, or there is too little history to decide. */
   readonly compactor: 'kubernetes' | 'etcd' | 'none' | undefined;
   /** Whether an etcd-warden daemon maintains this cluster. */

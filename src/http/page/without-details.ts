@@ -1,6 +1,6 @@
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { Finding } from '../../doctor/types.ts';
-import type { ReadyReport } from '../types.ts';
+import type { ReadyReport, Reason } from '../types.ts';
 import type { PageCluster, PageModel } from './model.ts';
 
 /**
@@ -21,13 +21,12 @@ export function withoutDetails({ version, nowMs, findings, clusters, starting = 
 }
 
 /** The measured text of a finding can contain an error with internal addresses. */
-export function reportWithoutDetails({ ready, reasons, clusters }: ReadyReport): ReadyReport {
-  const publicReasons = reasons.map(({ cluster, code }) => ({
-    ...(cluster === undefined ? {} : { cluster }),
-    code,
-    message: fixedText(code),
-  }));
-  return { ready, reasons: publicReasons, clusters };
+export function reportWithoutDetails({ ready, reasons, warnings, clusters }: ReadyReport): ReadyReport {
+  return { ready, reasons: reasons.map(publicReason), ...(warnings && { warnings: warnings.map(publicReason) }), clusters };
+}
+
+function publicReason({ cluster, code }: Reason): Reason {
+  return { ...(cluster === undefined ? {} : { cluster }), code, message: fixedText(code) };
 }
 
 function fixedText(code: string): string {

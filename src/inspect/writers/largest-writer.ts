@@ -141,6 +141,11 @@ export function largestOfLiveKeys(tally: LiveKeyTally): LargestWriter | undefine
   return largestOf(tally.result().rows.map(({ origin, writtenBytes }) => ({ origin, bytes: writtenBytes })));
 }
 
+/** Goes by the size of each record, however often its key was written. */
+export function largestOfLiveBytes(tally: LiveKeyTally): LargestWriter | undefined {
+  return largestOf(tally.result().rows);
+}
+
 interface Row {
   readonly origin: Origin | undefined;
   readonly bytes: number;

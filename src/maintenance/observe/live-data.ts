@@ -3,9 +3,10 @@ import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
-import { largestOfLiveKeys, LEVELS } from '../../inspect/writers/largest-writer.ts';
+import { largestOfLiveBytes, largestOfLiveKeys, LEVELS } from '../../inspect/writers/largest-writer.ts';
 import { LiveKeyTally } from '../../inspect/writers/live-key-tally.ts';
 import type { ClusterState } from '../planner/types.ts';
+import { sampleHistoryWriter } from './history-writer.ts';
 import { PageTally } from './page-tally.ts';
 
 const SHOWN_PREFIXES = 4;
@@ -55,14 +56,17 @@ export async function measureLiveData(
     };
   };
   try {
-    const { missed: _, ...amount } = await readLiveData(access, endpoint, { prefixOf: keyPrefixOf, begin, limits }, signal);
+    const [{ missed: _, ...amount }, historyWriter] = await Promise.all([
+      readLiveData(access, endpoint, { prefixOf: keyPrefixOf, begin, limits }, signal),
+      sampleHistoryWriter(access, endpoint, { revision, compactRevision }, signal),
+    ]);
     // On a busy host, the samples may cover fewer keys than the scan did.
     const found = passes.reduce((a, b) => (b.keys > a.keys ? b : a));
     const coverage = found.keys / amount.keys;
     const storedBytes = found.pages.total();
     const estimate = coverage >= MIN_COVERAGE ? { estimatedBytes: Math.round(storedBytes / coverage) } : {};
     const { groups } = found.prefixes.result();
-    const recent = largestOfLiveKeys(found.recent);
+    const recent = largestOfLiveBytes(found.recent);
     const isRecentTelling = recent !== undefined && recent.bytes >= MIN_RECENT_SHARE * amount.bytes;
     return {
       ...amount,
@@ -74,6 +78,7 @@ export async function measureLiveData(
       })),
       writer: largestOfLiveKeys(found.writers),
       recentWriter: isRecentTelling ? recent : undefined,
+      historyWriter,
     };
   } catch {
     signal.throwIfAborted();

@@ -25,10 +25,18 @@ export function hasNoHistory({ revision, compactRevision = 0n }: ClusterState): 
   return revision <= compactRevision;
 }
 
+/** Says how to delete in a way that etcd accepts under NOSPACE. Kubernetes deletes some objects by first updating them. */
+export function deletionAdviceOf({ kubernetes, live }: Pick<ClusterState, 'kubernetes' | 'live'>): string {
+  const hasObjects = kubernetes === true || live?.largest?.[0]?.prefix.startsWith('/registry/') === true;
+  return hasObjects
+    ? 'delete unneeded objects by kind (`kubectl delete KIND NAME -n NAMESPACE` works under NOSPACE, but not for a namespace, a pod or an object with finalizers)'
+    : 'delete unneeded keys (`etcdctl del` works under NOSPACE)';
+}
+
 /** Only the live data shows what fills the cluster now. The last backup may predate the burst of writes. */
-function deletionHint({ live }: ClusterState): string {
-  const largest = live?.largest ?? [];
-  return `delete unneeded keys (etcd still accepts deletes); ${largest.length > 0 ? `the largest prefixes are now ${largestText(largest)}` : 'a new backup shows the largest keys (`etcd-warden keys latest --summary`)'}`;
+function deletionHint(state: ClusterState): string {
+  const largest = state.live?.largest ?? [];
+  return `${deletionAdviceOf(state)}; ${largest.length > 0 ? `the largest prefixes are now ${largestText(largest)}` : 'a new backup shows the largest keys (`etcd-warden keys latest --summary`)'}`;
 }
 
 export function largestText(largest: readonly { readonly prefix: string; readonly bytes: number }[]): string {

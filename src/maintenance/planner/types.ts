@@ -137,6 +137,8 @@ export interface PastCut {
   readonly headRevision: bigint;
   /** The time of the last step with `isEarly`. */
   readonly earlyMs?: number | undefined;
+  /** Who filled the history at that time. */
+  readonly writer?: TopWriter | undefined;
   /** The bytes that stayed in use when a cut had removed all history, and the number of live keys at that time. */
   readonly floor?: { readonly atMs: number; readonly bytes: number; readonly keys: number } | undefined;
 }
@@ -156,6 +158,20 @@ export interface Growth {
 export interface Notice {
   readonly code: 'history-cut' | 'compaction-takeover' | 'live-data-grows' | 'history-kept' | 'runs-too-rarely' | 'near-quota';
   readonly message: string;
+}
+
+/** A notice that holds for a while, and is therefore a finding too. */
+export interface QuotaWarning {
+  readonly code: 'live-data-grows' | 'history-cut';
+  readonly measured: string;
+  /** In the imperative, without a period. */
+  readonly advice: string;
+}
+
+/** `writer` is the client, if Kubernetes has recorded it. `place` is a Kubernetes kind or a key prefix. */
+export interface TopWriter {
+  readonly writer?: string | undefined;
+  readonly place: string;
 }
 
 /** Earlier maintenance of the cluster, by any process (src/maintenance/record). */
@@ -199,6 +215,8 @@ export interface ClusterState {
   readonly autoCompaction?: Keep | 'off' | undefined;
   /** Undefined without an earlier observation. */
   readonly growth?: Growth | undefined;
+  /** The growth since the daemon's last samples. Only warnings depend on it. */
+  readonly recentGrowth?: Growth | undefined;
   /** The clients' leases, read only if the whole cluster may have to pause. Without any, `shortestTtlMs` is undefined. */
   readonly leases?: { readonly shortestTtlMs: number | undefined } | undefined;
   /** Oldest first. */
@@ -242,8 +260,10 @@ export interface ClusterState {
         readonly writer?:
           | { readonly writer: string | undefined; readonly place: string; readonly bytes: number; readonly totalBytes: number }
           | undefined;
-        /** The same, for the keys that were written last. */
-        readonly recentWriter?: { readonly writer: string | undefined; readonly place: string } | undefined;
+        /** Whose keys take the most space among those that were written last. */
+        readonly recentWriter?: TopWriter | undefined;
+        /** Who wrote the most in the latest revisions. */
+        readonly historyWriter?: TopWriter | undefined;
       }
     | undefined;
 }

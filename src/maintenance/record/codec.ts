@@ -40,6 +40,7 @@ const readCut = record<PastCut>({
   step: integer,
   headRevision: readRevision,
   earlyMs: optional(nonNegative),
+  writer: optional(record<NonNullable<PastCut['writer']>>({ writer: optional(anyString), place: anyString })),
   floor: optional(record<NonNullable<PastCut['floor']>>({ atMs: nonNegative, bytes: nonNegative, keys: nonNegative })),
 });
 

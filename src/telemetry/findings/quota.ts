@@ -26,6 +26,20 @@ export const QUOTA_FINDINGS = {
     why: 'Keys and their history occupy almost the entire file, so only less data or a larger quota frees up space.',
     act: 'Keep less history (`maintenance.keep`), delete keys, or raise the quota.',
   },
+  'live-data-grows': {
+    verdict: 'warn',
+    advisory: true,
+    title: 'live data is filling the quota',
+    why: 'Neither compaction nor defragmentation frees live keys. At the quota, etcd rejects writes.',
+    act: 'Stop the top writer and delete unneeded keys, or raise `--quota-backend-bytes`.',
+  },
+  'history-cut': {
+    verdict: 'warn',
+    advisory: true,
+    title: 'the history was compacted early to stay within the quota',
+    why: 'That keeps etcd writable, but watches that fall behind must restart, and older revisions cannot be read.',
+    act: 'Slow down the top writer, raise `--quota-backend-bytes`, or configure a shorter history.',
+  },
   'defragmentation-due': {
     verdict: 'warn',
     title: 'a nearly full database needs defragmentation',

@@ -43,7 +43,8 @@ test('the daemon cuts history although a member is down and the lock is taken, a
     { everyMs: 1_000 },
   );
   expect(await cluster.alarms()).toEqual([]);
-  expect(daemon.output().match(/history-cut/g)).toHaveLength(1);
+  expect(daemon.output().match(/history-cut.*the history does not fit the quota.*To fix that/g)).toHaveLength(1);
+  await until(async () => (await daemon.metric('etcd_warden_finding', { code: 'history-cut' })) === 1, 'no metric for the cut');
 });
 
 test("the first run of a timer cuts below etcd's own retention, and says what to change", async () => {
@@ -55,8 +56,8 @@ test("the first run of a timer cuts below etcd's own retention, and says what to
     expect.stringMatching(/was cut to the latest \d+ revisions.*instead of 10h.*--auto-compaction-retention/),
   ]);
   expect(await inUseShare(cluster)).toBeLessThan(0.8);
-  const doctor = await runWarden(['doctor', '--endpoints', cluster.endpoints.join(), '--json']);
-  expect(doctor.stdout).toContain('the history does not fit the quota');
+  const doctor = await runWarden(['doctor', '--endpoints', cluster.endpoints.join()]);
+  expect(doctor.stdout).toMatch(/warn +quota: [^]*the history does not fit the quota.*the top writer writes to \/churn\//);
 });
 
 test('live data near the quota costs no history, and its writer is named', async () => {
@@ -65,6 +66,31 @@ test('live data near the quota costs no history, and its writer is named', async
   await churnUntil(cluster.members[0]!, 0.85 * QUOTA, (write) => `/hoard/${write}/state`);
   const notices = [{ code: 'live-data-grows', message: expect.stringContaining('writes to /hoard/.') }];
   expect((await runMaintain(cluster)).json()).toMatchObject({ outcome: 'nothing', actions: [], notices });
+});
+
+test('a flood of live data is announced on every surface before NOSPACE, and leaves the daemon ready', async () => {
+  await using cluster = await startSingle();
+  await churnUntil(cluster.members[0]!, 0.85 * QUOTA, (write) => `/hoard/${write}/state`);
+  await using daemon = await startDaemon({ clusters: { main: { endpoints: cluster.endpoints, backup: { enabled: false } } } });
+  await until(
+    async () => (await daemon.metric('etcd_warden_finding', { code: 'live-data-grows', verdict: 'warn' })) === 1,
+    () => daemon.output(),
+  );
+  const warning = { code: 'live-data-grows', message: expect.stringContaining('the top writer writes to /hoard/') };
+  const ready = await daemon.get('/readyz');
+  expect([ready.status, JSON.parse(ready.body)]).toMatchObject([200, { ready: true, reasons: [], warnings: [warning] }]);
+  expect((await daemon.get('/')).body).toMatch(/live data is filling the quota/i);
+  const status = await runInProcess(['status', '--cluster-only', '--endpoints', cluster.endpoints.join(), '--json']);
+  expect([status.code, status.json()]).toMatchObject([0, { findings: [{ code: 'live-data-grows', measured: warning.message }] }]);
+});
+
+test('a cut names a writer that has deleted its keys again, and not the key that was written most often', async () => {
+  await using cluster = await startSingle();
+  await churnUntil(cluster.members[0]!, 0.1 * QUOTA, () => '/heartbeat/a');
+  await churnUntil(cluster.members[0]!, 0.88 * QUOTA, (write) => `/queue/${write % 4}`);
+  await cluster.etcdctl(['del', '--prefix', '/queue/']);
+  const notices = [{ code: 'history-cut', message: expect.stringContaining('the top writer writes to /queue/') }];
+  expect((await runMaintain(cluster)).json()).toMatchObject({ notices: expect.arrayContaining(notices) });
 });
 
 test("a single member with free pages near its quota is defragmented, and only its clients' leases count", async () => {

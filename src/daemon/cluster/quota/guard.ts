@@ -113,10 +113,10 @@ export class QuotaGuard {
     await probe(true);
   }
 
-  #handleRound({ actions, notices = [], failure, plan }: RoundResult): void {
+  #handleRound({ actions, notices = [], quotaWarnings = [], failure, plan }: RoundResult): void {
     const { metrics, clock } = this.#context;
     for (const action of actions) recordAction(metrics, this.#config.name, action, clock.now());
-    this.#context.notices.report(notices);
+    this.#context.notices.report({ notices, quotaWarnings });
     const obstacle = failure ?? (plan.complete ? undefined : obstaclesOf(plan)[0]);
     if (obstacle === undefined) this.#failures = 0;
     else this.#retryLater(obstacle.message);

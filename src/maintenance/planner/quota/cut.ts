@@ -122,7 +122,8 @@ export function pastCutOf({ step, headRevision: head, isEarly }: CutStep, revisi
   const headRevision = BigInt(head);
   const isExhausted = revision >= headRevision - 1n;
   const floor = isExhausted ? measuredFloorOf(after) : earlierFloorOf(after);
-  return { atMs, revision, step, headRevision, earlyMs: isEarly ? atMs : past.cut?.earlyMs, floor };
+  const writer = isEarly ? after.live?.historyWriter : past.cut?.writer;
+  return { atMs, revision, step, headRevision, earlyMs: isEarly ? atMs : past.cut?.earlyMs, writer, floor };
 }
 
 /** What clients wrote during the round is history again. */

@@ -2,22 +2,24 @@
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { keepText } from '../compaction-target.ts';
 import { compactorOf, isOwnCompaction } from '../compactor.ts';
-import { storedBytesOf } from '../live-data.ts';
+import { deletionAdviceOf, storedBytesOf } from '../live-data.ts';
 import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../thresholds.ts';
-import type { ClusterState, Notice, Policy } from '../types.ts';
+import type { ClusterState, Notice, Policy, QuotaWarning, TopWriter } from '../types.ts';
 import { isWithin, viewOf, type View } from '../view.ts';
 import { inUseText, planCut } from './cut.ts';
 import { hasGrownNotably, isCutShort, isLimitedByQuota, isUnderPressure, pressureOf } from './pressure.ts';
 
 /** A cut is reported again only after the configured history has fitted for this long. */
 const REPORT_AGAIN_MS = 7 * 24 * 3_600_000;
+/** The API server compacts between two cuts, which must not end the warning each time. */
+const CUT_SHOWN_MS = 3_600_000;
 /** Live data fills a member if it takes this share of the bytes in use. */
 const MOSTLY_LIVE_SHARE = 0.9;
 const MAX_TIME_LEFT_MS = 30 * 24 * 3_600_000;
 
 export function noticesOf(before: ClusterState, after: ClusterState, policy: Policy): Notice[] {
   const view = viewOf(after, policy, { kind: 'trim', since: before.nowMs });
-  const danger = liveDataGrows(after) ?? historyIsKept(view) ?? runsTooRarely(before);
+  const danger = noticeOf(liveDataGrows(after)) ?? historyIsKept(view) ?? runsTooRarely(before);
   const notices = [takeover(before, view), firstCut(before, view), danger ?? nearQuota(view)];
   return notices.filter((notice) => notice !== undefined);
 }
@@ -33,29 +35,53 @@ function firstCut(before: ClusterState, view: View): Notice | undefined {
   const earlierMs = before.past.cut?.earlyMs;
   if (view.state.past.cut?.earlyMs === earlierMs) return undefined;
   const wasReported = earlierMs !== undefined && (isLimitedByQuota(before) || isWithin(earlierMs, REPORT_AGAIN_MS, before.nowMs));
-  return wasReported ? undefined : { code: 'history-cut', message: cutText(view) };
+  return wasReported ? undefined : noticeOf(historyCut(view));
 }
 
-/** Describes for `status` that live data fills the quota, or that the quota limits the history. */
-export function quotaWarningOf(state: ClusterState, policy: Policy): string | undefined {
-  const live = state.alarms.length === 0 ? liveDataGrows(state) : undefined;
-  return live?.message ?? (isCutShort(state) ? cutText({ state, policy }) : undefined);
+function noticeOf(warning: QuotaWarning | undefined): Notice | undefined {
+  return warning && { code: warning.code, message: `${warning.measured}. To fix that, ${warning.advice}` };
 }
 
-function cutText(view: Pick<View, 'state' | 'policy'>): string {
-  const { revision, compactRevision = 0n, marks, nowMs, members } = view.state;
+/** Returns the notices that hold now, whichever process has acted. */
+export function quotaWarningsOf(state: ClusterState, policy: Policy): QuotaWarning[] {
+  return [liveDataGrows(state), historyCut({ state, policy })].filter((warning) => warning !== undefined);
+}
+
+function historyCut(view: Pick<View, 'state' | 'policy'>): QuotaWarning | undefined {
+  const { state } = view;
+  const { earlyMs, writer } = state.past.cut ?? {};
+  if (earlyMs === undefined) return undefined;
   const { keep, setting } = compactorOf(view);
+  const isStillShort = isCutShort(state) && (keep === undefined || !('ms' in keep) || isWithin(earlyMs, keep.ms, state.nowMs));
+  if (!isStillShort && !isWithin(earlyMs, CUT_SHOWN_MS, state.nowMs)) return undefined;
+
+  const wanted = keep === undefined ? '' : `, instead of ${keepText(keep)}`;
+  const ago = formatDurationShort(Math.max(0, state.nowMs - earlyMs));
+  const cut = isLimitedByQuota(state) ? `cut to ${keptText(state)}${wanted}` : `last cut ${ago} ago`;
+  const isQuotaAssumed = state.members.some(({ reachable, quota }) => reachable && quota.source === 'default');
+  const quota = isQuotaAssumed ? 'set maintenance.quota if the quota is above 2 GiB, raise' : 'raise';
+  const slowDown = writer === undefined ? 'write less (`etcd-warden changes --summary` shows who writes)' : 'slow down that writer';
+  return {
+    code: 'history-cut',
+    measured: [`the history does not fit the quota, so it was ${cut}`, ...writerTexts(writer)].join('; '),
+    advice: `${slowDown}, ${quota} --quota-backend-bytes, or accept a shorter history (${setting})`,
+  };
+}
+
+function keptText({ revision, compactRevision = 0n, marks, nowMs }: ClusterState): string {
   const oldest = marks.find((mark) => mark.revision >= compactRevision && nowMs - mark.timeMs >= 60_000);
   const age = oldest === undefined ? '' : ` (at least ${formatDurationShort(nowMs - oldest.timeMs)})`;
-  const wanted = keep === undefined ? '' : `, instead of ${keepText(keep)}`;
-  const isQuotaAssumed = members.some(({ reachable, quota }) => reachable && quota.source === 'default');
-  const quota = isQuotaAssumed ? 'Set maintenance.quota if the quota is above 2 GiB, raise' : 'Raise';
-  const kept = `${keepText({ revisions: Number(revision - compactRevision) })}${age}${wanted}`;
-  return `the history does not fit the quota, so it was cut to ${kept}. ${quota} --quota-backend-bytes, write less (\`etcd-warden changes --summary\`), or accept a shorter history (${setting})`;
+  return `${keepText({ revisions: Number(revision - compactRevision) })}${age}`;
 }
 
-function liveDataGrows(state: ClusterState): Notice | undefined {
-  const { live, growth } = state;
+function writerTexts(top: TopWriter | undefined): string[] {
+  if (top === undefined) return [];
+  const { writer, place } = top;
+  return [writer === undefined ? `the top writer writes to ${place}` : `the top writer is ${writer} (${place})`];
+}
+
+function liveDataGrows(state: ClusterState): QuotaWarning | undefined {
+  const { live, growth = state.recentGrowth } = state;
   const pressure = pressureOf(state.members, state);
   if (live === undefined || pressure === undefined) return undefined;
   const { inUseBytes, quotaBytes } = pressure;
@@ -68,13 +94,14 @@ function liveDataGrows(state: ClusterState): Notice | undefined {
 
   const parts = [`${inUseText(pressure)}, and about ${formatBytes(liveBytes)} of that is live data, which no compaction frees`];
   const leftMs = ((quotaBytes - inUseBytes) / (growth?.bytesPerSecond ?? 0)) * 1000;
-  if (leftMs > 0 && leftMs < MAX_TIME_LEFT_MS) parts.push(`at the current rate, etcd rejects writes in ${formatDurationShort(leftMs)}`);
-  const top = live.recentWriter ?? live.writer;
-  if (top !== undefined) {
-    const { writer, place } = top;
-    parts.push(writer === undefined ? `the top writer writes to ${place}` : `the top writer is ${writer} (${place})`);
-  }
-  return { code: 'live-data-grows', message: `${parts.join('; ')}. Delete keys, or raise --quota-backend-bytes` };
+  const isWritable = state.alarms.length === 0;
+  if (isWritable && leftMs > 0 && leftMs < MAX_TIME_LEFT_MS)
+    parts.push(`at the current rate, etcd rejects writes in ${formatDurationShort(leftMs)}`);
+  return {
+    code: 'live-data-grows',
+    measured: [...parts, ...writerTexts(live.recentWriter ?? live.writer)].join('; '),
+    advice: `stop the top writer, and either raise --quota-backend-bytes or ${deletionAdviceOf(state)}`,
+  };
 }
 
 function historyIsKept(view: View): Notice | undefined {
