@@ -166,7 +166,8 @@ async function withLock<T>(
     const longestPauseMs = Math.max(0, ...state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
     const ttlSeconds = Math.max(leaseSeconds, Math.ceil((TTL_FACTOR * longestPauseMs) / 1000));
     const purpose = `maintenance of ${name}`;
-    const options = { work: 'maintenance', purpose, elected, ttlSeconds, keyPrefix, logger, manual, progress } as const;
+    const underNoSpace = hasNoSpaceAlarm(state);
+    const options = { work: 'maintenance', purpose, elected, ttlSeconds, keyPrefix, logger, manual, underNoSpace, progress } as const;
     return await withClusterLock(coordination, options, signal, (lock) => {
       resources.lock = lock;
       return work(lock);
@@ -177,9 +178,13 @@ async function withLock<T>(
 }
 
 function roundRequestOf(work: Work, state: ClusterState, since: number): RoundRequest {
-  const startedWithoutNoSpace = !state.alarms.some(({ type }) => type === 'NOSPACE');
+  const startedWithoutNoSpace = !hasNoSpaceAlarm(state);
   if (work.kind !== 'defrag' || work.members === 'all') return { ...work, since, startedWithoutNoSpace };
   return { ...work, since, startedWithoutNoSpace, members: work.members.map((given) => memberId(given, state)) };
+}
+
+function hasNoSpaceAlarm({ alarms }: ClusterState): boolean {
+  return alarms.some(({ type }) => type === 'NOSPACE');
 }
 
 function memberId(given: string, { members }: ClusterState): string {

@@ -33,3 +33,11 @@ test.each([
   expect(text.includes('NONE IS ACTIVE')).toBe(isMissing);
   expect(text.includes('start the service')).toBe(isMissing);
 });
+
+test('a stuck lock is named as such, and is no backup in progress', () => {
+  const lock = { ...at('11:59:00.000', backupLockPurpose('main')), stuckWith: 'no lease' };
+  expect(since(undefined, lock)).toBeUndefined();
+  expect(workText({ elected: undefined, lock, error: undefined }, undefined, 'recent')).toContainEqual(
+    expect.stringContaining('cluster lock is stuck: its key has no lease'),
+  );
+});

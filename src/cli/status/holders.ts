@@ -1,6 +1,6 @@
 /** Reports which etcd-warden processes are working on a cluster, for `status`. */
 import type { WorkReport } from '../../doctor/holders.ts';
-import { describeHolder, type Holder } from '../../etcd/coordination/leased-key.ts';
+import { describeHolder, type Holder, isStuck } from '../../etcd/coordination/leased-key.ts';
 import { isBackupLockPurpose } from '../../format/released-texts.ts';
 import type { EnabledUnit } from '../../init/installed-service.ts';
 import { command } from '../../util/quote.ts';
@@ -18,7 +18,7 @@ export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): 
     const sinceMs = Date.parse(holder?.since ?? '');
     return Number.isNaN(sinceMs) ? undefined : Math.min(sinceMs, nowMs);
   };
-  if (lock !== undefined && isBackupLockPurpose(lock.purpose)) return sinceOf(lock);
+  if (lock !== undefined && !isStuck(lock) && isBackupLockPurpose(lock.purpose)) return sinceOf(lock);
   const electedMs = sinceOf(elected);
   return electedMs !== undefined && nowMs - electedMs < STARTUP_GRACE_MS ? electedMs : undefined;
 }
@@ -41,7 +41,12 @@ export function workText(work: WorkReport, setup: DaemonSetup | undefined, backu
   const { elected, lock, error } = describeWork(work);
   if (error !== undefined) return setup !== undefined && `daemon: unknown: ${error}`;
   const daemon = elected ?? (setup && noDaemonText(setup, backups));
-  return [daemon !== undefined && `daemon: ${daemon}`, lock !== undefined && `cluster lock held by: ${lock}`];
+  return [daemon !== undefined && `daemon: ${daemon}`, lock !== undefined && lockText(lock, work.lock?.stuckWith)];
+}
+
+function lockText(holder: string, stuckWith: string | undefined): string {
+  if (stuckWith === undefined) return `cluster lock held by: ${holder}`;
+  return `cluster lock is stuck: its key has ${stuckWith} (its value: ${holder}). Defragmentations and member changes are refused until \`lock\` under the key prefix is deleted`;
 }
 
 function noDaemonText({ startAdvice, enabledUnit }: DaemonSetup, backups: BackupState): string {

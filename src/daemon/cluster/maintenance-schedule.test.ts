@@ -351,6 +351,19 @@ describe('NOSPACE', () => {
     expect(count()).toBe(2);
   });
 
+  test('starts the next round a second after one that found the lock taken', async () => {
+    const { it, tick, clock, count, end } = maintenance({ schedule: OFF });
+    it.onSignals(NO_SPACE);
+    await tick();
+    for (const rounds of [2, 3]) {
+      await end(new WardenError('locked', 'another process holds the lock'));
+      expect(await tick()).toBe(clock.now() + 1_000);
+      await clock.advance(1_000);
+      await tick();
+      expect(count()).toBe(rounds);
+    }
+  });
+
   test('and CORRUPT are logged each time that they appear', () => {
     const { it, lines } = maintenance();
     const corruptErrors = (): number =>

@@ -40,6 +40,8 @@ export interface MaintenanceStatus {
 const NOT_ELECTED_JITTER_MS = 5_000;
 /** While the NOSPACE alarm is active, the cluster accepts no writes, so the daemon retries often. */
 const NO_SPACE_INTERVAL_MS = 60_000;
+/** A round under NOSPACE waits for the cluster lock itself. If it gives up, the next one follows at once. */
+const NO_SPACE_LOCK_RETRY_MS = 1_000;
 /** Rate-limits the backup that NOSPACE recovery waits for, which may fail repeatedly. */
 const RECOVERY_BACKUP_INTERVAL_MS = 5 * 60_000;
 /** The time that the planner returns may already have passed when the result arrives. */
@@ -307,7 +309,9 @@ export class MaintenanceSchedule {
     const isRepeated = this.#error?.code === error.code && this.#error.message === error.message;
     this.#error = failureAt(clock.now(), error);
     this.#attempts += 1;
-    this.#retryLater(this.#attempts);
+    const isRecoveryLockedOut = error.code === 'locked' && this.#signals?.noSpace === true;
+    if (isRecoveryLockedOut) this.#retryMs = clock.monotonicMs() + NO_SPACE_LOCK_RETRY_MS;
+    else this.#retryLater(this.#attempts);
     logger[isRepeated ? 'debug' : 'warn']({ error }, 'maintenance failed; the next round will retry');
   }
 

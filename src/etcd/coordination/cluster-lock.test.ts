@@ -127,13 +127,13 @@ describe('without the lock', () => {
 });
 
 describe('while another process holds the lock', () => {
-  test('the operation is refused, and the error names the holder and the key', async () => {
+  test('the operation is refused, and the error names the holder', async () => {
     for (const work of ['backup', 'proof', 'maintenance', 'memberChange'] as const) {
       const { lock, requests } = createFixture(work, BUSY);
       await expect(lock.acquire(signal)).rejects.toMatchObject({
         code: 'locked',
         message: 'another process holds the cluster lock: h pid 1 (backup of main)',
-        hint: expect.stringContaining('etcdctl del /etcd-warden/lock') as string,
+        hint: expect.stringContaining('wait until the lock is released') as string,
       });
       expect(lock.state).toMatchObject({ state: 'elsewhere', detail: 'h pid 1 (backup of main)' });
       // Only backups and proofs wait for the lease of a dead process.
@@ -161,10 +161,41 @@ describe('while another process holds the lock', () => {
     }
   });
 
-  test('no operation waits for a manually written lock, because it never expires', async () => {
-    const written: LockResult = { outcome: 'held-by-other', holder: 'ask Ada', permanent: true };
-    expect(await waitMessage('backup', written, true)).toBeUndefined();
-    expect(await waitMessage('memberReplace', written)).toBeUndefined();
+  test('NOSPACE recovery waits, and continues when the holder is done', async () => {
+    const progress = (): void => void (fixture.response = unavailable('no-space'));
+    const fixture = createFixture('maintenance', BUSY, { underNoSpace: true, progress });
+    await fixture.lock.acquire(signal);
+    expect(fixture.lock.state.state).toBe('without');
+    fixture.response = BUSY;
+    await expect(fixture.lock.confirm(signal)).rejects.toMatchObject({ code: 'locked' });
+  });
+});
+
+describe('with a stuck lock', () => {
+  const STUCK: LockResult = { outcome: 'stuck', reason: 'the key has no lease', elected: 'h pid 2' };
+
+  test('member changes are refused without waiting, and the hint names the key', async () => {
+    for (const work of ['memberChange', 'memberReplace', 'memberRestart'] as const)
+      await expect(createFixture(work, STUCK, { manual: true }).lock.acquire(signal)).rejects.toMatchObject({
+        code: 'locked',
+        message: 'cannot acquire the cluster lock: the key has no lease',
+        hint: expect.stringContaining('etcdctl del /etcd-warden/lock') as string,
+      });
+  });
+
+  test('NOSPACE recovery is still left to the active daemon', async () => {
+    const recover = (elected: boolean) => createFixture('maintenance', STUCK, { underNoSpace: true, elected }).lock.acquire(signal);
+    await expect(recover(false)).rejects.toThrow('another daemon is active: h pid 2');
+    await expect(recover(true)).resolves.toBeUndefined();
+  });
+
+  test.each(['backup', 'proof', 'maintenance'] as const)('a %s warns once, and continues', async (work) => {
+    const { lock, warnings } = createFixture(work, STUCK);
+    await lock.acquire(signal);
+    await lock.confirm(signal);
+    expect(lock.state.state).toBe('stuck');
+    expect(lock.missing).toMatch(/^the key has no lease; .*`etcdctl del \/etcd-warden\/lock`$/);
+    expect(warnings).toEqual(['continuing without the cluster lock']);
   });
 });
 

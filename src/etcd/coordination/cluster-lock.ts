@@ -10,6 +10,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Coordination, LockResult } from './coordination.ts';
 import { hex } from '../ids.ts';
+import { lockKey } from '../kv/own-keys.ts';
 import { isClusterMismatch } from './leased-key.ts';
 import { OTHER_CLUSTER_HINT } from '../cluster/cluster-selection.ts';
 import { SEPARATE_HINT } from '../cluster/separate-clusters.ts';
@@ -29,6 +30,16 @@ const POLICIES = {
     memberChange: 'refuse',
     memberReplace: 'wait',
     memberRestart: 'wait',
+  },
+  // The key does not expire, and no process of ours holds it. An operator may have written it to keep the members up, so
+  // the maintenance planner refuses every defragmentation that is not part of NOSPACE recovery.
+  stuck: {
+    backup: 'continue',
+    proof: 'continue',
+    maintenance: 'continue',
+    memberChange: 'refuse',
+    memberReplace: 'refuse',
+    memberRestart: 'refuse',
   },
   // NOSPACE is active, so etcd grants no leases. `elected`: if there is an active daemon, only that daemon continues,
   // because it runs the NOSPACE recovery.
@@ -88,7 +99,7 @@ const POLICIES = {
 
 const LOCK_WAIT_TIMEOUT_MS = 10 * 60_000;
 /** A waiter polls after a quarter of the time that it has waited, because a membership change holds the lock only briefly. */
-const LOCK_POLL = { share: 0.25, minMs: 200, maxMs: 2_000 };
+const LOCK_POLL = { share: 0.25, minMs: 200, maxMs: 1_000 };
 
 export interface ClusterLockOptions {
   readonly work: keyof (typeof POLICIES)['busy'];
@@ -104,13 +115,15 @@ export interface ClusterLockOptions {
    * time, even right after the operator checked.
    */
   readonly manual?: boolean | undefined;
+  /** The cluster rejects writes until this work is done, so it waits for the lock instead of leaving that to a later round. */
+  readonly underNoSpace?: boolean;
   /** Receives the holder that this process is waiting for. */
   readonly progress?: JobContext['progress'];
 }
 
 /** The state of the lock, as the maintenance planner needs it. */
 export interface LockState {
-  readonly state: 'held' | 'without' | 'elsewhere' | 'unasked';
+  readonly state: 'held' | 'without' | 'stuck' | 'elsewhere' | 'unasked';
   readonly detail: string | undefined;
   readonly elected: boolean;
 }
@@ -139,7 +152,9 @@ export class ClusterLock {
 
   /** The reason why the operation continues without the lock. */
   get missing(): string | undefined {
-    return this.#coordination !== undefined && this.#state.state === 'without' ? this.#state.detail : undefined;
+    const { state, detail } = this.#state;
+    const isMissing = state === 'without' || state === 'stuck';
+    return this.#coordination !== undefined && isMissing ? detail : undefined;
   }
 
   /** The last process that held the lock while this process waited. */
@@ -172,8 +187,10 @@ export class ClusterLock {
   async #acquire(signal: AbortSignal): Promise<void> {
     const coordination = this.#coordination;
     if (coordination === undefined) return;
-    const { work, purpose, ttlSeconds, manual, progress } = this.#options;
-    const policy = manual === true ? 'wait' : POLICIES.busy[work];
+    const { work, purpose, ttlSeconds, manual, underNoSpace, progress } = this.#options;
+    // Later in the round, another process can only have got the lock because NOSPACE has cleared.
+    const isUrgent = underNoSpace === true && this.#state.state === 'unasked';
+    const policy = manual === true || isUrgent ? 'wait' : POLICIES.busy[work];
     const polling: PollOptions = {
       timeoutMs: LOCK_WAIT_TIMEOUT_MS,
       intervalMs: ({ elapsedMs }) => Math.min(Math.max(LOCK_POLL.minMs, elapsedMs() * LOCK_POLL.share), LOCK_POLL.maxMs),
@@ -183,9 +200,9 @@ export class ClusterLock {
       const result = await coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
       if (result.outcome === 'held') return this.#hold(result.lock);
       if (result.outcome === 'unavailable') return this.#continueWithout(result);
-      const { holder, permanent } = result;
-      if (policy !== 'wait' || permanent === true || isOverdue())
-        throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
+      if (result.outcome === 'stuck') return this.#continueDespite(result);
+      const { holder } = result;
+      if (policy !== 'wait' || isOverdue()) throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
       progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
       return AGAIN;
@@ -244,15 +261,34 @@ export class ClusterLock {
     const policy = POLICIES[POLICY_BY_CODE[code] ?? 'noResponse'][this.#options.work];
     if (policy === 'refuse')
       throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? NO_COORDINATE_HINT });
-    if (policy === 'elected' && elected !== undefined && !this.#state.elected) {
-      this.#state = { ...this.#state, state: 'elsewhere', detail: elected };
-      throw new WardenError('locked', `etcd cannot grant the lock while NOSPACE is active, and another daemon is active: ${elected}`, {
-        hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
-      });
+    if (policy === 'elected') this.#yieldTo(elected);
+    this.#noteMissing('without', code, reason);
+  }
+
+  #continueDespite({ reason, elected }: Extract<LockResult, { outcome: 'stuck' }>): void {
+    const { work, keyPrefix, underNoSpace } = this.#options;
+    const hint = stuckLockHint(keyPrefix);
+    if (POLICIES.stuck[work] === 'refuse') {
+      this.#state = { ...this.#state, state: 'elsewhere', detail: reason };
+      throw new WardenError('locked', `cannot acquire the cluster lock: ${reason}`, { hint });
     }
-    if (this.#state.state !== 'without')
+    if (underNoSpace === true) this.#yieldTo(elected);
+    this.#noteMissing('stuck', 'locked', `${reason}; ${hint}`);
+  }
+
+  /** Under NOSPACE, no lock keeps two processes apart. @throws WardenError `locked` if another daemon is active */
+  #yieldTo(activeDaemon: string | undefined): void {
+    if (activeDaemon === undefined || this.#state.elected) return;
+    this.#state = { ...this.#state, state: 'elsewhere', detail: activeDaemon };
+    throw new WardenError('locked', `etcd cannot grant the lock while NOSPACE is active, and another daemon is active: ${activeDaemon}`, {
+      hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
+    });
+  }
+
+  #noteMissing(state: 'without' | 'stuck', code: WardenError['code'], reason: string): void {
+    if (this.#state.state !== state)
       this.#options.logger.warn({ reason, error: { code, message: reason } }, LOG_MESSAGES.continuingWithoutLock);
-    this.#state = { ...this.#state, state: 'without', detail: reason };
+    this.#state = { ...this.#state, state, detail: reason };
   }
 
   /** The lock no longer protects anything once a majority of the endpoints belong to a different cluster. */
@@ -267,12 +303,15 @@ export class ClusterLock {
 
   #refuse(message: string, detail: string | undefined, cause?: Error): WardenError {
     this.#state = { ...this.#state, state: 'elsewhere', detail };
-    const key = `${this.#options.keyPrefix.replace(/\/+$/, '')}/lock`;
     return new WardenError('locked', message, {
-      hint: `wait until the lock is released; \`etcd-warden status\` shows details. The lock of a dead process expires with its lease. Only a manually written lock never expires; remove it with \`${command('etcdctl', 'del', key)}\``,
+      hint: 'wait until the lock is released; `etcd-warden status` shows details. The lock of a dead process expires with its lease',
       cause,
     });
   }
+}
+
+function stuckLockHint(keyPrefix: string): string {
+  return `unless an operator has written it on purpose, remove it with \`${command('etcdctl', 'del', lockKey(keyPrefix))}\``;
 }
 
 const POLICY_BY_CODE: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPermission' | 'otherCluster'>> = {

@@ -14,19 +14,21 @@ import { silentLogger, type Logger } from '../../telemetry/logger.ts';
 import { FailoverClient } from '../kv/failover-client.ts';
 import { type Campaign, runCampaign } from './leader-election.ts';
 import { holdLock, type Lock } from './lock-renewal.ts';
-import { describeHolder, type Holder, LeasedKey } from './leased-key.ts';
-import { identityKey } from '../kv/own-keys.ts';
+import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
+import { identityKey, lockKey } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 import { readSlot, recordSlot, isSlotServed } from './slots.ts';
 import type { ClusterAccess } from '../types.ts';
 
 export type LockResult =
   | { readonly outcome: 'held'; readonly lock: Lock }
+  | { readonly outcome: 'held-by-other'; readonly holder: string }
   | {
-      readonly outcome: 'held-by-other';
-      readonly holder: string;
-      /** The key was written manually. It has no lease, so it never expires. */
-      readonly permanent?: boolean | undefined;
+      /** The key exists, but no etcd-warden process holds it, and it does not expire. */
+      readonly outcome: 'stuck';
+      readonly reason: string;
+      /** The active daemon. */
+      readonly elected: string | undefined;
     }
   | {
       readonly outcome: 'unavailable';
@@ -100,18 +102,29 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
   async function lock(
     purpose: string,
     signal?: AbortSignal,
-    { ttlSeconds = lockTtlSeconds, outlive = false }: LockOptions = {},
+    { ttlSeconds: wantedSeconds = lockTtlSeconds, outlive = false }: LockOptions = {},
   ): Promise<LockResult> {
     // Two locks in the same process also exclude each other.
     const own = { ...value(purpose), holder: `${holder} ${randomBytes(3).toString('hex')}` };
-    const key = new LeasedKey(client, `${prefix}/lock`, own, ttlSeconds);
+    const ttlSeconds = Math.min(wantedSeconds, MAX_TTL_SECONDS);
+    const key = new LeasedKey(client, lockKey(prefix), own, { ttlSeconds });
     let acquired = await key.acquire(signal);
-    if (outlive && acquired.outcome === 'held-by-other' && !(await key.isHolderAlive(signal))) acquired = await key.acquire(signal);
-    if (acquired.outcome === 'held-by-other') return { ...acquired, holder: describeHolder(acquired.holder) };
+    const mayExpire = acquired.outcome === 'held-by-other' && !isStuck(acquired.holder);
+    if (outlive && mayExpire && !(await key.isHolderAlive(signal))) acquired = await key.acquire(signal);
+    if (acquired.outcome === 'held-by-other') return heldBy(acquired.holder, signal);
     if (acquired.outcome === 'unavailable') return unavailable(acquired.error, signal);
     const lock = holdLock(key, ttlSeconds, logger);
     held.add(lock);
     return { outcome: 'held', lock };
+  }
+
+  async function heldBy(other: Holder, signal: AbortSignal | undefined): Promise<LockResult> {
+    if (!isStuck(other)) return { outcome: 'held-by-other', holder: describeHolder(other) };
+    const reason = `the key ${lockKey(prefix)} has ${other.stuckWith}, so no etcd-warden process holds it (its value: ${describeHolder(other)})`;
+    // A failed read must not stop a backup. Two concurrent NOSPACE recoveries choose the same steps.
+    const elected = await readActiveDaemon(signal).catch(() => undefined);
+    signal?.throwIfAborted();
+    return { outcome: 'stuck', reason, elected };
   }
 
   async function unavailable({ code, message }: WardenError, signal: AbortSignal | undefined): Promise<LockResult> {
@@ -128,12 +141,13 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     }
   }
 
-  function readHolder(key: string, signal: AbortSignal | undefined): Promise<Holder | undefined> {
-    return new LeasedKey(client, key, value(''), leaderTtlSeconds).read(signal);
+  /** A stuck leader key would make every daemon a standby forever, so it is replaced. */
+  function electionKey(purpose = ''): LeasedKey {
+    return new LeasedKey(client, leaderKey, value(purpose), { ttlSeconds: leaderTtlSeconds, replacesStuck: true });
   }
 
   async function readActiveDaemon(signal?: AbortSignal): Promise<string | undefined> {
-    const found = await readHolder(leaderKey, signal);
+    const found = await electionKey().read(signal);
     return found && describeHolder(found);
   }
 
@@ -141,14 +155,15 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     lock,
     readActiveDaemon,
     readHolders: async (signal) => {
-      const [leader, lockHolder] = await Promise.all([readHolder(leaderKey, signal), readHolder(`${prefix}/lock`, signal)]);
+      const key = new LeasedKey(client, lockKey(prefix), value(''), { ttlSeconds: lockTtlSeconds });
+      const [leader, lockHolder] = await Promise.all([electionKey().read(signal), key.read(signal)]);
       return { elected: leader, lock: lockHolder };
     },
     isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
     ensureIdentityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
     campaign: (purpose) => {
-      const campaign = runCampaign(new LeasedKey(client, leaderKey, value(purpose), leaderTtlSeconds), leaderTtlSeconds, logger);
+      const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger);
       campaigns.add(campaign);
       return campaign;
     },

@@ -17,6 +17,6 @@ test('a holder is alive if its renewals make every poll show the same TTL', asyn
       return what.startsWith('reading') ? { lease: 7n } : 2;
     },
   };
-  const key = new LeasedKey(client as never, '/lock', { holder: 'vm pid 1', purpose: 'a test', since: '' }, 3);
+  const key = new LeasedKey(client as never, '/lock', { holder: 'vm pid 1', purpose: 'a test', since: '' }, { ttlSeconds: 3 });
   expect(await key.isHolderAlive(undefined)).toBe(true);
 });

@@ -17,13 +17,15 @@ import { tryParseJson } from '../../util/fallback.ts';
 import { isRecord } from '../../util/values.ts';
 import type { Attempt } from '../kv/endpoint-link.ts';
 
-/** The value of the key, readable with etcdctl. */
+/** The value of the key, readable with etcdctl. `stuckWith` is not stored. */
 export interface Holder {
   /** The host name, process ID and a random suffix. */
   readonly holder: string;
   readonly purpose: string;
   /** An RFC 3339 timestamp. */
   readonly since: string;
+  /** Set if the key cannot be that of a running etcd-warden process. Completes the sentence "the key has …". */
+  readonly stuckWith?: string | undefined;
 }
 
 /** `cluster` is the hex ID of the cluster in which the key was written. It may be absent. */
@@ -33,9 +35,17 @@ interface StoredHolder extends Holder {
 
 export type AcquireResult =
   | { readonly outcome: 'held' }
-  | { readonly outcome: 'held-by-other'; readonly holder: Holder; readonly permanent?: boolean }
+  | { readonly outcome: 'held-by-other'; readonly holder: Holder }
   | { readonly outcome: 'unavailable'; readonly error: WardenError };
 
+export interface LeaseOptions {
+  readonly ttlSeconds: number;
+  /** A stuck key counts as absent, and is overwritten. */
+  readonly replacesStuck?: boolean;
+}
+
+/** No key of etcd-warden has a longer lease. */
+export const MAX_TTL_SECONDS = 3_600;
 const TTL_REQUEST_TIMEOUT_MS = 2_000;
 const HOLDER_POLL_INTERVAL_MS = 1_000;
 /** etcd rounds the remaining TTL down, and looks for expired leases twice a second. */
@@ -50,11 +60,9 @@ interface KeyState {
    * The holder no longer holds the key, for one of two reasons. Either the lease expired more than a second ago: while
    * CORRUPT is active, etcd revokes no leases, not even expired ones (server/etcdserver/apply/corrupt.go). Or the key
    * was written in a different cluster: a backup contains the lock under which it was taken, and each restore brings it
-   * back with a fresh lease.
+   * back with a fresh lease. With {@link LeaseOptions.replacesStuck}, a stuck key counts too.
    */
   readonly dead: boolean;
-  /** The key has no lease: it was written manually and remains until it is deleted. */
-  readonly permanent: boolean;
 }
 
 /** The holder that is reported when another process changed the key between two requests. */
@@ -65,17 +73,19 @@ export class LeasedKey {
   readonly #key: string;
   readonly #value: Holder;
   readonly #ttlSeconds: number;
+  readonly #replacesStuck: boolean;
   #lease = 0n;
   /** The cluster in which the key was acquired. It protects nothing in any other cluster. */
   #clusterId: bigint | undefined;
   /** The performance.now() time until which the lease is guaranteed, measured from before the request. */
   #validUntilMs = 0;
 
-  constructor(client: FailoverClient, key: string, value: Holder, ttlSeconds: number) {
+  constructor(client: FailoverClient, key: string, value: Holder, { ttlSeconds, replacesStuck = false }: LeaseOptions) {
     this.#client = client;
     this.#key = key;
     this.#value = value;
     this.#ttlSeconds = ttlSeconds;
+    this.#replacesStuck = replacesStuck;
   }
 
   get clusterId(): bigint | undefined {
@@ -93,7 +103,7 @@ export class LeasedKey {
       // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
       const present = await this.#readState(signal);
       if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
-        return { outcome: 'held-by-other', holder: present.holder, permanent: present.permanent };
+        return { outcome: 'held-by-other', holder: present.holder };
       const dead = present?.dead === true ? present.modRevision : undefined;
       const lease = newLeaseId();
       const startedMs = performance.now();
@@ -212,11 +222,14 @@ export class LeasedKey {
     if (kv === undefined) return undefined;
     const { cluster, ...holder } = parseHolder(kv.value.toString());
     const { modRevision } = kv;
-    const permanent = kv.lease === 0n;
-    if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, permanent };
+    if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true };
+    const stuck = (stuckWith: string): KeyState => ({ holder: { ...holder, stuckWith }, modRevision, dead: this.#replacesStuck });
+    // `etcdctl make-mirror` copies keys without their leases.
+    if (kv.lease === 0n) return stuck('no lease');
+    const ttl = holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
+    if (ttl !== undefined && ttl > MAX_TTL_SECONDS) return stuck('a lease of more than an hour');
     // The remaining TTL is truncated to seconds. At 0 the lease may still be valid, so only -1 counts as expired.
-    const ttl = permanent || holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
-    return { holder, modRevision, dead: ttl !== undefined && ttl < 0, permanent };
+    return { holder, modRevision, dead: ttl !== undefined && ttl < 0 };
   }
 
   /** Returns undefined if etcd does not respond, for example because the leader is blocked. */
@@ -317,6 +330,10 @@ function parseHolder(text: string): StoredHolder {
 /** For example `host pid 12 (backup of a) since 2026-…`. Omits the random suffixes that only make holders unique. */
 export function describeHolder({ holder, purpose, since }: Holder): string {
   return `${holder.replace(/( pid \d+)(?: [\da-f]{6})+$/, '$1')}${purpose === '' ? '' : ` (${purpose})`}${since === '' ? '' : ` since ${since}`}`;
+}
+
+export function isStuck({ stuckWith }: Holder): boolean {
+  return stuckWith !== undefined;
 }
 
 export function isOnHost({ holder }: Holder, host: string): boolean {

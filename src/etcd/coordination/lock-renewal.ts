@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { describeHolder, type LeasedKey } from './leased-key.ts';
+import { describeHolder, isStuck, type LeasedKey } from './leased-key.ts';
 
 export interface Lock {
   /** The cluster that stores the key. The lock protects nothing in any other cluster. */
@@ -54,6 +54,8 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
         lost = false;
         lastReason = '';
       } else if (reacquired.outcome === 'held-by-other') {
+        // No process works under a stuck key, so a running backup goes on.
+        if (isStuck(reacquired.holder)) continue;
         notifyLost(describeHolder(reacquired.holder));
         return;
       } else if (reacquired.error.code !== lastReason) {

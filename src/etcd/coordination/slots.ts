@@ -1,4 +1,5 @@
 /** Records the last served slot of a schedule, so that no other daemon serves it again. */
+import { hex } from '../ids.ts';
 import type { FailoverClient } from '../kv/failover-client.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 
@@ -14,8 +15,10 @@ export interface SlotRecord {
 const CLOCK_TOLERANCE_MS = 10 * 60_000;
 
 export async function readSlot(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
-  const found = await client.run(`reading ${key}`, signal, (attempt) => readKey(attempt, key));
-  return found === undefined ? undefined : parseSlot(found.value.toString());
+  return client.run(`reading ${key}`, signal, async (attempt) => {
+    const found = await readKey(attempt, key);
+    return found === undefined ? undefined : parseSlot(found.value.toString(), attempt.clusterId);
+  });
 }
 
 /** Whether this slot or a later one was served. Slots before a served slot no longer need a backup. */
@@ -32,9 +35,10 @@ export async function recordSlot(client: FailoverClient, key: string, record: Sl
   await client.run(`recording ${key}`, signal, async (attempt) => {
     let found = await readKey(attempt, key);
     for (;;) {
-      const present = found === undefined ? undefined : parseSlot(found.value.toString());
+      const present = found === undefined ? undefined : parseSlot(found.value.toString(), attempt.clusterId);
       if (isSlotServed(present, record.slot, Date.now())) return;
-      const swapped = await swapKey(attempt, { key, value: JSON.stringify(record), modRevision: found?.modRevision ?? 0n });
+      const value = JSON.stringify({ ...record, cluster: hex(attempt.clusterId) });
+      const swapped = await swapKey(attempt, { key, value, modRevision: found?.modRevision ?? 0n });
       if (swapped.done) return;
       // Another daemon wrote first. The deadline of the attempt bounds this loop.
       found = swapped.found;
@@ -42,12 +46,16 @@ export async function recordSlot(client: FailoverClient, key: string, record: Sl
   });
 }
 
-/** An unreadable record counts as absent, because an extra backup is better than none. */
-function parseSlot(text: string): SlotRecord | undefined {
+/**
+ * An unreadable record counts as absent, because an extra backup is better than none. So does the record of another
+ * cluster, which `etcdctl make-mirror` copies after each of its backups.
+ */
+function parseSlot(text: string, clusterId: bigint): SlotRecord | undefined {
   try {
     const value: unknown = JSON.parse(text);
     if (typeof value !== 'object' || value === null) return undefined;
-    const { slot, id, by, at } = value as Readonly<Record<string, unknown>>;
+    const { slot, id, by, at, cluster } = value as Readonly<Record<string, unknown>>;
+    if (cluster !== undefined && cluster !== hex(clusterId)) return undefined;
     if (typeof slot !== 'string' || Number.isNaN(Date.parse(slot))) return undefined;
     return { slot, id: String(id), by: String(by), at: String(at) };
   } catch {

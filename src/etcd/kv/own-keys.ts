@@ -1,6 +1,6 @@
 /**
  * Distinguishes etcd-warden's own keys from user keys. `put` never copies them from a backup: a copied lock has no
- * lease, and would block every backup until it is deleted manually. Not all keys under the prefix are ours, because
+ * lease, and would block every defragmentation until it is deleted manually. Not all keys under the prefix are ours, because
  * other clients may use it too.
  */
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
@@ -11,6 +11,10 @@ export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   );
   const prefixes = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
   return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
+}
+
+export function lockKey(keyPrefix: string): string {
+  return `${keyPrefix.replace(/\/+$/, '')}/lock`;
 }
 
 export function identityKey(keyPrefix: string): string {

@@ -60,7 +60,8 @@ export function taskGates(purpose: Purpose, view: View): readonly Check[] {
  */
 function requireMetricsWithoutLock(check: Check, view: View): Check {
   const { lock } = view.state;
-  if (check.verdict !== 'unchecked' || lock.state !== 'without' || lock.elected || view.noSpace.length === 0) return check;
+  const isUnlocked = lock.state === 'without' || lock.state === 'stuck';
+  if (check.verdict !== 'unchecked' || !isUnlocked || lock.elected || view.noSpace.length === 0) return check;
   const message = `${check.message}; under NOSPACE no lock prevents concurrent backups, and this process is not the active daemon`;
   if (isConfirmed(view)) return checkOf(check.rule, 'overridden', `${message}; --yes allows this`);
   return refused(check.rule, message, {

@@ -23,7 +23,7 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
   return [
     corruptAlarm(view),
     disagreement(view),
-    lockElsewhere(view),
+    lockElsewhere(purpose, view),
     ...(purpose === 'defrag' ? diskFilled(view) : []),
     backingOff(view),
     ...taskGates(purpose, view),
@@ -58,7 +58,12 @@ function disagreement({ state, members }: View): Check {
   );
 }
 
-function lockElsewhere({ state: { lock } }: View): Check {
+function lockElsewhere(purpose: Purpose, { state: { lock }, recovering }: View): Check {
+  if (lock.state === 'stuck') {
+    // Backups run without the lock now, so nothing would keep a pause apart from them.
+    const canWait = purpose === 'defrag' && !recovering;
+    return checkOf('lock-elsewhere', canWait ? 'refused' : 'warned', lock.detail ?? 'the cluster lock is stuck');
+  }
   if (lock.state === 'elsewhere') {
     return refused('lock-elsewhere', lock.detail ?? 'another process holds the cluster lock', {
       hint: 'wait until that process finishes; if it is a daemon that must not act, stop it or use `--no-coordinate`',

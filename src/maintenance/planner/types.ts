@@ -233,10 +233,11 @@ export interface ClusterState {
   readonly window: { readonly configured: boolean; readonly open: boolean; readonly nextMs: number | undefined };
   /**
    * `without`: this process may act without the lock, because etcd grants none under NOSPACE or coordination is off.
+   * `stuck`: the key does not expire, and no process holds it.
    * `unasked`: `status` and dry runs do not take the lock.
    */
   readonly lock: {
-    readonly state: 'held' | 'without' | 'elsewhere' | 'unasked';
+    readonly state: 'held' | 'without' | 'stuck' | 'elsewhere' | 'unasked';
     readonly detail: string | undefined;
     readonly elected: boolean;
   };

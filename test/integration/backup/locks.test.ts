@@ -6,7 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { Manifest } from '../../../src/format/types.ts';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
-import { expireLease, LEADER, readLease, LOCK, shortenLease } from '../../support/etcd/leases.ts';
+import { expireLease, LEADER, readLease, LOCK, occupyLock, shortenLease } from '../../support/etcd/leases.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden, startDaemon, startWarden, type Daemon } from '../../support/run-warden.ts';
@@ -59,7 +59,7 @@ function locked(holder: string): Record<string, unknown> {
   return {
     code: 'locked',
     message: expect.stringContaining(holder) as string,
-    hint: expect.stringContaining(`etcdctl del ${LOCK}`) as string,
+    hint: expect.stringContaining('wait until the lock is released') as string,
   };
 }
 
@@ -165,15 +165,19 @@ describe('one cluster', () => {
     expect(published(subject.disk)).toHaveLength(4);
   });
 
-  test('a lock with an unreadable value is reported, and the hint explains how to remove it', async () => {
+  test('a lock without a lease costs no backup and no proof; it stays, and the warning explains how to remove it', async () => {
     const subject = subjectOf(cluster, 0);
     await cluster.etcdctl(['put', LOCK], { input: Buffer.from([0xff, 0x00, 0x7b]) });
-    await expect(subject.backup()).rejects.toMatchObject(locked('another process holds the cluster lock'));
+    expect(await subject.backup()).toMatchObject({ outcome: 'complete' });
     await cluster.etcdctl(['put', LOCK, 'maintenance, ask Ada']);
-    await expect(subject.backup()).rejects.toMatchObject(locked('maintenance, ask Ada'));
+    const { warnings } = await subject.backup();
+    expect(warnings).toContainEqual({
+      code: 'no-lock',
+      message: expect.stringMatching(`no lease.*ask Ada.*etcdctl del ${LOCK}`) as string,
+    });
+    expect(published(subject.disk).map(({ proof }) => proof?.members)).toEqual([['m1'], ['m1']]);
     expect(await readWorkStatus({ configFile: subject.configPath })).toMatchObject({ lock: 'maintenance, ask Ada' });
     await cluster.etcdctl(['del', LOCK]);
-    expect(await subject.backup()).toMatchObject({ outcome: 'complete' });
   });
 
   test('under NOSPACE, a lock acquired earlier still excludes others and is released, and the next backup runs without the lock and warns', async () => {
@@ -211,7 +215,7 @@ describe.concurrent('two at a time', () => {
       await until(async () => (await readLockHolder(each)).includes(`pid ${process.pid} `), 'the lock was not acquired');
       await expireLease(each, LOCK);
     }
-    await other.etcdctl(['put', LOCK, 'somebody else']);
+    await occupyLock(other, 'somebody else');
     await until(async () => (await readLockHolder(one)).includes(`pid ${process.pid} `), 'the lock was not reacquired');
     const [kept, aborted] = await results;
     expect(kept).toMatchObject({ status: 'fulfilled', value: { outcome: 'complete' } });

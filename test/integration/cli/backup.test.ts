@@ -114,12 +114,12 @@ describe('from backup to delete', () => {
     expect(stdout).toMatch(/\n {2}not pruned, because the new backup is not on every store\n$/);
   });
 
-  test('a manually locked cluster gives exit code 11, also with --json', async () => {
+  test('a lock without a lease is a warning, not a failure', async () => {
     await cluster.etcdctl(['put', LOCK, 'ask Ada']);
-    const refused = await runWarden(backupArgs('--json'));
+    const taken = await runWarden(backupArgs('--json'));
     await cluster.etcdctl(['del', LOCK]);
-    expect(refused.code).toBe(11);
-    expect(refused.json()).toMatchObject({ error: { code: 'locked', hint: expect.stringContaining(`etcdctl del ${LOCK}`) as string } });
+    expect(taken.code).toBe(0);
+    expect(taken.stdout).toContain(`etcdctl del ${LOCK}`);
   });
 });
 

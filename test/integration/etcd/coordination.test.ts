@@ -86,9 +86,32 @@ describe('two daemons on one cluster', () => {
   test('a foreign value in our keys is reported, not trusted', async () => {
     await cluster.etcdctl(['put', `${PREFIX}/lock`, 'hands off']);
     await cluster.etcdctl(['put', `${PREFIX}/slots/test`, '{"slot":7}']);
-    expect(await a.lock('x')).toEqual({ outcome: 'held-by-other', holder: 'hands off', permanent: true });
+    expect(await a.lock('x')).toMatchObject({ outcome: 'stuck', reason: expect.stringMatching(/has no lease.*hands off/) as string });
     expect(await a.isSlotServed(new Date().toISOString())).toBe(false);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
+  });
+
+  test('a backup does not wait for a lock with a lease of a year', async () => {
+    const lease = (await cluster.etcdctl(['lease', 'grant', '31536000'])).split(' ')[1]!;
+    await cluster.etcdctl(['put', `${PREFIX}/lock`, 'hands off', '--lease', lease]);
+    expect(await a.lock('x', undefined, { outlive: true })).toMatchObject({ outcome: 'stuck' });
+    await cluster.etcdctl(['lease', 'revoke', lease]);
+  });
+
+  test('a leader key without a lease names no active daemon, and exactly one daemon replaces it', async () => {
+    await cluster.etcdctl(['put', `${PREFIX}/leader/test`, '{"holder":"h pid 1","purpose":"daemon"}']);
+    expect(await a.readActiveDaemon()).toBeUndefined();
+    const campaigns = [a.campaign('a'), b.campaign('b')];
+    await Promise.all(campaigns.map(({ settled }) => settled));
+    expect(campaigns.map(({ leadership }) => leadership.role).sort()).toEqual(['leader', 'standby']);
+  });
+
+  test('a slot that was served in another cluster, and mirrored, is not served here', async () => {
+    const slot = new Date().toISOString();
+    await cluster.etcdctl(['put', `${PREFIX}/slots/test`, JSON.stringify({ slot, id: 'theirs', cluster: 'aa' })]);
+    expect(await a.isSlotServed(slot)).toBe(false);
+    await a.recordSlot(slot, 'ours');
+    expect(await b.isSlotServed(slot)).toBe(true);
   });
 
   test('a lock whose key was deleted is lost although its lease is alive, and is reacquired', async () => {

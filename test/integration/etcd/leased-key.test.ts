@@ -18,7 +18,7 @@ test('renewing a key does not leak abort signals', async () => {
     discover: false,
   });
   try {
-    const key = new LeasedKey(client, '/k', HOLDER, 60);
+    const key = new LeasedKey(client, '/k', HOLDER, { ttlSeconds: 60 });
     const { signal } = new AbortController();
     expect(await key.acquire(signal)).toEqual({ outcome: 'held' });
     const granted = member.calls.find(({ method }) => method === 'etcdserverpb.Lease/LeaseGrant')!.request;

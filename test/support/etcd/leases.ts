@@ -17,6 +17,12 @@ export async function shortenLease(cluster: Pick<Cluster, 'etcdctl'>, key: strin
   await cluster.etcdctl(['put', key, value, `--lease=${lease}`]);
 }
 
+/** Writes the lock as a live process would. */
+export async function occupyLock(cluster: Pick<Cluster, 'etcdctl'>, holder: string): Promise<void> {
+  const [, lease] = /^lease ([0-9a-f]+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))!;
+  await cluster.etcdctl(['put', LOCK, holder, `--lease=${lease}`]);
+}
+
 /** Simulates immediate lease expiry, which deletes the key. */
 export async function expireLease(cluster: Pick<Cluster, 'etcdctl'>, ...keys: readonly string[]): Promise<void> {
   for (const key of keys) {

@@ -97,7 +97,7 @@ export const states: fc.Arbitrary<ClusterState> = fc
     kubernetes: fc.constantFrom(false, true, undefined),
     disagree: mostly(false, true),
     window: fc.constantFrom({ configured: false, open: false }, { configured: true, open: true }, { configured: true, open: false }),
-    lock: fc.oneof(mostly<ClusterState['lock']['state']>('held', 'elsewhere', 'unasked'), fc.constant('without' as const)),
+    lock: fc.oneof(mostly<ClusterState['lock']['state']>('held', 'elsewhere', 'stuck', 'unasked'), fc.constant('without' as const)),
     elected: fc.boolean(),
     compactedMs: times,
     disarmedMs: times,

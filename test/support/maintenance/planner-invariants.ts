@@ -124,13 +124,15 @@ const ALWAYS: Record<string, Invariant> = {
 };
 
 const PAUSING: Record<string, Invariant> = {
+  'with a stuck lock only in NOSPACE recovery': (testCase) => testCase.state.lock.state !== 'stuck' || isNoSpaceRecovery(testCase),
   'never a learner': (testCase) => targetOf(testCase).voter,
   'never while another client reads a snapshot; in NOSPACE recovery, only on a different member': (testCase) =>
     (isNoSpaceRecovery(testCase) ? [targetOf(testCase)] : testCase.state.members).every((member) => !isStreaming(member)),
   'never while another client requests a hash': ({ state }) => !state.members.some(({ gauges }) => (gauges?.hashCalls ?? 0) > 0),
   'without lock and election only if the metrics show no stream': (testCase) => {
     const { state } = testCase;
-    if (!hasNoSpaceAlarm(state) || state.lock.state !== 'without' || state.lock.elected || isConfirmed(testCase)) return true;
+    if (!hasNoSpaceAlarm(state) || !['without', 'stuck'].includes(state.lock.state) || state.lock.elected || isConfirmed(testCase))
+      return true;
     return state.members.every(({ reachable, gauges }) => !reachable || gauges?.snapshotStreams === 0);
   },
   'never while a raft snapshot is being sent': ({ state }) => !state.members.some(({ gauges }) => gauges?.raftSnapshotInflight === true),
