@@ -4,6 +4,7 @@ import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
+import { certificateFaultOf } from '../util/net/tls-faults.ts';
 
 export interface OutgoingRequest {
   readonly url: string;
@@ -34,7 +35,7 @@ export async function post(message: OutgoingRequest, signal: AbortSignal): Promi
     } catch (error) {
       signal.throwIfAborted();
       if (isTimeUp(limited)) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
-      throw new WardenError('failed', `${first.host} is unreachable: ${(error as NodeJS.ErrnoException).code ?? asError(error).name}`);
+      throw connectionError(first.host, error);
     }
     if (reply.status < 300 || reply.status > 399) return reply;
     const next = reply.location === undefined ? null : URL.parse(reply.location, at.href);
@@ -47,6 +48,13 @@ export async function post(message: OutgoingRequest, signal: AbortSignal): Promi
     next.password = first.password;
     at = next;
   }
+}
+
+function connectionError(host: string, error: unknown): WardenError {
+  const code = (error as NodeJS.ErrnoException).code ?? asError(error).name;
+  const fault = certificateFaultOf(code, 'the environment variable NODE_EXTRA_CA_CERTS, or add it to the CAs of this host');
+  if (fault === undefined) return new WardenError('failed', `${host} is unreachable: ${code}`);
+  return new WardenError('failed', `TLS connection to ${host} failed: ${fault.reason} (${code})`, { hint: fault.hint });
 }
 
 /** Avoids `fetch`, because its connection pool would stay in the daemon's memory. */

@@ -1,6 +1,7 @@
 /** Classifies failed calls to object stores and describes them for users. Each service has its own table of error codes. */
 import { WardenError, type ErrorCode } from '../errors.ts';
 import { StoreFull } from './store-full.ts';
+import { withoutNodeAdvice } from '../util/net/tls-faults.ts';
 
 export type Fault =
   /** A retry may help, but the server may already have processed the request. */
@@ -96,6 +97,7 @@ export function diagnosisOf(response: ErrorResponse, fault: Fault, header: (name
   const seconds = Number(header('retry-after') ?? 0);
   return {
     ...response,
+    message: withoutNodeAdvice(response.message),
     fault: isSkewed ? 'clock' : fault,
     retryAfterMs: seconds > 0 ? Math.min(seconds * 1000, MAX_RETRY_AFTER_MS) : 0,
   };
@@ -161,10 +163,6 @@ function generalFaultText(fault: Fault, code: string, response: string, attempts
       sentence: `failed: the clock skew between this host and the store is too large (${code})`,
       hint: 'synchronize the clock of this host (chronyd, systemd-timesyncd)',
     };
-  if (fault === 'tls')
-    return {
-      sentence: `failed: cannot establish a trusted TLS connection: ${response}`,
-      hint: 'set caFile to the CA that signed the certificate, and use a host name that the certificate contains',
-    };
+  if (fault === 'tls') return { sentence: `failed: cannot establish a trusted TLS connection: ${response}` };
   return { sentence: `failed: ${response}` };
 }

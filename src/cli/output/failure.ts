@@ -4,6 +4,7 @@ import { hintLine } from './hint.ts';
 import { jsonText } from './json.ts';
 import type { Output } from './terminal.ts';
 import { printable } from './text.ts';
+import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
 export interface Failure {
   readonly exitCode: number;
@@ -39,7 +40,7 @@ function messageWithCause(error: Error): string {
 
 /** When a connection fails on every address, Node's error has a code but no message. */
 function messageOf(error: Error): string {
-  return error.message || ((error as NodeJS.ErrnoException).code ?? error.name);
+  return withoutNodeAdvice(error.message) || ((error as NodeJS.ErrnoException).code ?? error.name);
 }
 
 export function printFailure(failure: Failure, output: Output, json: boolean): void {

@@ -11,6 +11,7 @@ import { ConnectionError } from '../error-causes.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { redactUser } from './etcdctl.ts';
 import { explainMembershipRejection } from './membership-errors.ts';
+import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
 export interface CallContext {
   readonly endpoint: string;
@@ -257,11 +258,10 @@ function schemeHint(endpoint: string, details: string): string | undefined {
 
 /** Strips the text that grpc-js adds around the error. */
 function lastError(details: string): string {
-  return details
+  return withoutNodeAdvice(details)
     .replace(/^No connection established\. Last error: /, '')
     .replace(/\.? ?Resolution note: ?.*$/s, '')
     .replace(/^Error(?: \[\w+\])?: /, '')
-    .replace(/; if the root CA is installed locally, try running Node\.js with --use-system-ca/, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)$/, '') // the timestamp, which the log already has
     .replace(/^[0-9A-F]+:error:[0-9A-F]+:SSL routines:\w*:([^:]+):[\s\S]*$/, '$1') // OpenSSL's source file and line
     .trim();

@@ -1,6 +1,7 @@
 import { sasPeriod } from '../../config/formats/azure-secrets.ts';
 import type { Diagnosis, FaultText } from '../faults.ts';
 import type { AzureCredentials } from './credentials.ts';
+import { certificateFaultOf } from '../../util/net/tls-faults.ts';
 
 const BY_CODE: Readonly<Record<string, string>> = {
   AuthorizationFailure:
@@ -35,6 +36,8 @@ function generalFaultText({ fault, code }: Diagnosis, response: string): FaultTe
         sentence: 'failed: the container does not exist',
         hint: 'create the container, or correct its name or the account',
       };
+    case 'tls':
+      return { hint: certificateFaultOf(code, '--azure-cacert, or caFile of this store')?.hint };
     case 'login':
       return {
         sentence: `failed, because the credentials were rejected: ${response}`,

@@ -27,6 +27,14 @@ function sdkError({ name = 'Error', code, status, message = 'text', headers = {}
   });
 }
 
+test('a self-signed certificate gets the flag that helps, and not the flag of Node', () => {
+  const message = 'self-signed certificate; if the root CA is installed locally, try running Node.js with --use-system-ca';
+  expect(reported(sdkError({ code: 'DEPTH_ZERO_SELF_SIGNED_CERT', message }))).toMatchObject({
+    message: expect.stringMatching(/: self-signed certificate$/),
+    hint: expect.stringContaining('--s3-cacert'),
+  });
+});
+
 describe('the diagnosis of a failed call', () => {
   const cases: readonly [Fault, FakeResponse][] = [
     ['transient', { name: 'SlowDown', status: 503 }],

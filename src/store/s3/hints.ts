@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { Diagnosis, FaultText } from '../faults.ts';
 import { WRONG_STYLE } from './service-features.ts';
+import { certificateFaultOf } from '../../util/net/tls-faults.ts';
 
 const KMS_HINT = 'for `encryption: sse-kms` this user also needs kms:GenerateDataKey and kms:Decrypt for the key';
 const SSE_C_HINT =
@@ -32,6 +33,8 @@ function generalFaultText({ fault, code, region }: Diagnosis, response: string):
         sentence: `failed: the bucket is in a different region${region === undefined ? '' : `, ${region}`}`,
         hint: `set the region of this store${region === undefined ? '' : ` to ${region}`}`,
       };
+    case 'tls':
+      return { hint: certificateFaultOf(code, '--s3-cacert, AWS_CA_BUNDLE, or caFile of this store')?.hint };
     case 'login':
       return { sentence: `was denied: ${response}`, hint: CREDENTIALS_HINT };
     case 'denied':

@@ -197,16 +197,23 @@ describe('TLS to Azure', () => {
   const DAY = 86_400_000;
   const NAMES = ['127.0.0.1', 'localhost'];
 
-  test.each<[string, IssueOptions, boolean, RegExp]>([
+  test.each<[string, IssueOptions, boolean, RegExp, string]>([
     [
       'an expired certificate',
       { commonName: 'blob', names: NAMES, notBefore: new Date(Date.now() - 3 * DAY), notAfter: new Date(Date.now() - DAY) },
       true,
       /expired/i,
+      'renew',
     ],
-    ['a certificate for a different name', { commonName: 'blob', names: ['blob.example.test'] }, true, /altname|does not match/i],
-    ['an unknown CA', { commonName: 'blob', names: NAMES }, false, /unable to|self.signed/i],
-  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
+    [
+      'a certificate for a different name',
+      { commonName: 'blob', names: ['blob.example.test'] },
+      true,
+      /altname|does not match/i,
+      'host name',
+    ],
+    ['an unknown CA', { commonName: 'blob', names: NAMES }, false, /unable to|self.signed/i, '--azure-cacert'],
+  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message, hint) => {
     let requests = 0;
     const { certificate: cert, key } = (ours ? certificates.authority : createCa('a foreign CA')).issue(issue);
     const server = createServer({ cert, key }, (_request, response) => {
@@ -222,7 +229,7 @@ describe('TLS to Azure', () => {
     await expect(open({ endpoint, accountKey: secret(azurite.key), retries: 3 }).check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
       message: expect.stringMatching(message),
-      hint: expect.stringContaining('caFile'),
+      hint: expect.stringContaining(hint),
     });
     expect(requests).toBe(0);
   });

@@ -64,21 +64,22 @@ describe('TLS to S3', () => {
   });
 
   const DAY = 86_400_000;
-  test.each<[string, IssueOptions, boolean, RegExp]>([
+  test.each<[string, IssueOptions, boolean, RegExp, string]>([
     [
       'an expired certificate',
       { commonName: 's3', names: NAMES, notBefore: new Date(Date.now() - 3 * DAY), notAfter: new Date(Date.now() - DAY) },
       true,
       /expired/i,
+      'renew',
     ],
-    ['a certificate for a different name', { commonName: 's3', names: ['s3.example.test'] }, true, /altname|does not match/i],
-    ['an untrusted CA', { commonName: 's3', names: NAMES }, false, /unable to|self.signed/i],
-  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
+    ['a certificate for a different name', { commonName: 's3', names: ['s3.example.test'] }, true, /altname|does not match/i, 'host name'],
+    ['an untrusted CA', { commonName: 's3', names: NAMES }, false, /unable to|self.signed/i, '--s3-cacert'],
+  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message, hint) => {
     const server = await impostor(issue, ours ? certificates.authority : createCa('a foreign CA'));
     await expect(open(certificates.tls.caFile, server.endpoint).check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
       message: expect.stringMatching(message),
-      hint: expect.stringContaining('caFile'),
+      hint: expect.stringContaining(hint),
     });
     expect(server.requests()).toBe(0);
   });
