@@ -4,6 +4,7 @@ import type { AzureStoreConfig, S3StoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
+import { sudoHintFor } from '../util/permission.ts';
 
 const MAX_SOCKETS = 8;
 
@@ -63,6 +64,9 @@ function readBundle({ from, path }: CaBundle): string {
   try {
     return readCertificates(path);
   } catch (error) {
-    throw new WardenError('config-invalid', `${from} ${path} cannot be read: ${asError(error).message}`, { cause: error });
+    throw new WardenError('config-invalid', `${from} ${path} cannot be read: ${asError(error).message}`, {
+      hint: sudoHintFor(error),
+      cause: error,
+    });
   }
 }

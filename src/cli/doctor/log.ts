@@ -21,6 +21,7 @@ import type { Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';
+import { sudoHintFor } from '../../util/permission.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 const PROGRESS_BYTES = 64 * CHUNK_BYTES;
@@ -63,7 +64,7 @@ export async function explainLog(
   } catch (error) {
     const { code, syscall } = error as NodeJS.ErrnoException;
     if (code === undefined || syscall === undefined) throw error;
-    throw usageError(`cannot read the log ${file}: ${readFailure(error)}`);
+    throw usageError(`cannot read the log ${file}: ${readFailure(error)}`, sudoHintFor(error));
   } finally {
     input.destroy();
   }

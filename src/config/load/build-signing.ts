@@ -1,7 +1,7 @@
 /** Builds the signing configuration. */
 import { createPublicKey } from 'node:crypto';
 import { publicKeyLine, RAW_KEY_LENGTH } from '../../util/ssh-fields.ts';
-import { readFailure } from './file-access.ts';
+import { unreadable } from './problems.ts';
 import type { SIGNING_OPTIONS } from '../options/signing.ts';
 import type { Section } from './section.ts';
 import { parsePrivateKey, parsePublicKeys, UnusableKey } from '../formats/signing-keys.ts';
@@ -37,7 +37,7 @@ function trustedKeys(section: Section, listed: readonly string[] = []): readonly
       else
         section.problem('signing.trusted', 'readable public key files', {
           value: JSON.stringify(item),
-          suggestion: readFailure(error),
+          ...unreadable(item, error),
         });
       return [item];
     }

@@ -4,8 +4,8 @@ import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
 import type { Environment, Flags } from './given-values.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
-import { isErrno } from '../../util/errno.ts';
-import type { ConfigProblem } from './problems.ts';
+import { isDenied, SUDO_HINT } from '../../util/permission.ts';
+import { type ConfigProblem, unreadable } from './problems.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 
 export interface ChosenFile {
@@ -15,18 +15,28 @@ export interface ChosenFile {
   readonly text: string | undefined;
 }
 
+interface LoadContext {
+  readonly flags: Flags;
+  readonly env: Environment;
+  readonly cwd: string;
+  readonly files: FileAccess;
+  readonly problems: ConfigProblem[];
+  readonly warnings: string[];
+}
+
 /** Uses `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag specifies a cluster or store. */
-export function chooseFile(
-  flags: Flags,
-  env: Environment,
-  cwd: string,
-  files: FileAccess,
-  problems: ConfigProblem[],
-): ChosenFile | undefined {
+export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadContext): ChosenFile | undefined {
   const named = namedFile(flags, env);
   if (named === undefined) {
     const direct = ['endpoints', 'to', 'from'].some((flag) => flags[flag] !== undefined);
-    if (direct || files.stat(DEFAULT_FILE) === undefined) return undefined;
+    const found = direct ? undefined : files.stat(DEFAULT_FILE);
+    if (found === undefined) return undefined;
+    // The file may not exist, and the environment may have all settings.
+    if (found.kind === 'unknown') {
+      const advice = isDenied(found.error) ? `; to use it, ${SUDO_HINT}` : '';
+      warnings.push(`${DEFAULT_FILE} is not used: ${readFailure(found.error)}${advice}`);
+      return undefined;
+    }
   }
   const path = named === undefined ? DEFAULT_FILE : resolve(cwd, named.path);
   const origin: Origin = named?.origin ?? { kind: 'file', path, line: 0 };
@@ -41,10 +51,11 @@ export function chooseFile(
       origin,
       value: JSON.stringify(path),
       expected: 'a readable configuration file',
+      ...unreadable(path, error),
       // Often only root can read the file, but the service runs as another user.
-      suggestion: isErrno(error, 'EACCES', 'EPERM')
-        ? `${readFailure(error)}; run ${command('chmod', '0644', path)}, and keep secrets in separate files or credentials`
-        : readFailure(error),
+      ...(isDenied(error) && {
+        suggestion: `${readFailure(error)}; run ${command('chmod', '0644', path)}, and keep secrets in separate files or credentials`,
+      }),
     });
     return { path, text: undefined };
   }

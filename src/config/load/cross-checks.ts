@@ -132,7 +132,7 @@ function locationOf(store: StoreConfig): string {
 /** Reports a configuration file that contains secrets and is world-readable. */
 export function checkFileAccess(loading: LoadContext, path: string, secrets: readonly Entry[]): void {
   const fileInfo = loading.files.stat(path);
-  if (fileInfo === undefined || (fileInfo.mode & 0o004) === 0) return;
+  if (fileInfo === undefined || fileInfo.kind === 'unknown' || (fileInfo.mode & 0o004) === 0) return;
   const names = secrets.map((entry) => entry.path).join(', ');
   loading.problems.push({
     path: '',

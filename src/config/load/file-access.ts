@@ -1,16 +1,24 @@
 /** File access for loading the configuration. Tests replace it. */
 import { X509Certificate } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
-import { orUndefined } from '../../util/fallback.ts';
+import { isErrno } from '../../util/errno.ts';
 
 export interface FileAccess {
   /** @throws the node:fs error */
   read(path: string): string;
-  /** Undefined if the path does not exist or is not accessible. */
+  /** Undefined if the path certainly does not exist. */
   stat(path: string): FileInfo | undefined;
 }
 
-export interface FileInfo {
+export type FileInfo = FoundFile | UnknownFile;
+
+/** The path could not be checked, for example because its directory is closed to this user. */
+interface UnknownFile {
+  readonly kind: 'unknown';
+  readonly error: unknown;
+}
+
+interface FoundFile {
   /** `stream`: a pipe or device, which can be read only once, such as `<(pass show etcd)` in a shell. */
   readonly kind: 'file' | 'directory' | 'stream';
   /** Permission bits. */
@@ -42,9 +50,12 @@ export const realFiles: FileAccess = {
     return toUtf8(readSmallFile(path, 'a configuration or a secret')).toString();
   },
   stat(path) {
-    const stat = orUndefined(() => statSync(path));
-    if (stat === undefined) return undefined;
-    return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
+    try {
+      const stat = statSync(path);
+      return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
+    } catch (error) {
+      return isErrno(error, 'ENOENT', 'ENOTDIR') ? undefined : { kind: 'unknown', error };
+    }
   },
 };
 

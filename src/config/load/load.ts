@@ -22,6 +22,7 @@ import { Section } from './section.ts';
 import { nameFor, readStoreChoices, storeAt, type StoreChoice } from './store-selection.ts';
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
+import { canUseSudo } from '../../util/permission.ts';
 
 export interface LoadInput {
   /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
@@ -120,7 +121,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   const content = file?.content;
   const daemon = loadDaemon(loading, content);
   // Stop at an unreadable file: further errors would only result from it.
-  if (file !== undefined && !isReadable(file)) throw configErrorOf(loading.problems, file);
+  if (file !== undefined && !isReadable(file)) throw configErrorOf(loading, file);
 
   const selection = selectStores(loading, content);
   const cluster = selectCluster(loading, daemon.watch);
@@ -134,7 +135,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 
   crossCheck(loading, file, config, cluster);
-  if (loading.problems.length > 0) throw configErrorOf(loading.problems, file);
+  if (loading.problems.length > 0) throw configErrorOf(loading, file);
 
   return {
     ...scopeToPrefix(config, cluster?.prefix),
@@ -173,10 +174,10 @@ function createContext(input: LoadInput): LoadContext {
   };
 }
 
-function readConfigFile({ flags, env, cwd, files, problems }: LoadContext): ConfigFile | undefined {
-  const file = chooseFile(flags, env, cwd, files, problems);
+function readConfigFile(loading: LoadContext): ConfigFile | undefined {
+  const file = chooseFile(loading);
   if (file === undefined) return undefined;
-  return { ...file, content: readYaml(file.text ?? '', file.path, problems) };
+  return { ...file, content: readYaml(file.text ?? '', file.path, loading.problems) };
 }
 
 function isReadable({ text, content }: ConfigFile): boolean {
@@ -196,9 +197,9 @@ function crossCheck(loading: LoadContext, file: ConfigFile | undefined, config: 
   if (plainSecrets.length > 0) checkFileAccess(loading, file.path, plainSecrets);
 }
 
-function configErrorOf(problems: readonly ConfigProblem[], file: ConfigFile | undefined): ConfigError {
+function configErrorOf({ problems, env, uid }: LoadContext, file: ConfigFile | undefined): ConfigError {
   const customPath = file?.path === DEFAULT_FILE ? undefined : file?.path;
-  return new ConfigError(withoutDuplicates(withLookAlikes(problems, file)), customPath);
+  return new ConfigError(withoutDuplicates(withLookAlikes(problems, file)), customPath, canUseSudo(env, uid));
 }
 
 /** Two checks can report the same mistake. */

@@ -2,6 +2,8 @@
 import { WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import type { Origin } from '../options/option.ts';
+import { isDenied, SUDO_HINT } from '../../util/permission.ts';
+import { readFailure } from './file-access.ts';
 
 export interface ConfigProblem {
   /** `clusters.prod.backup.maxAge`, `--endpoints`, or '' for the whole file. */
@@ -12,32 +14,56 @@ export interface ConfigProblem {
   /** Follows the word "expected". */
   readonly expected: string;
   readonly suggestion?: string | undefined;
+  /** The file that this user may not read. */
+  readonly deniedFile?: string | undefined;
+}
+
+/** Describes a file that could not be read. */
+export function unreadable(path: string, error: unknown): Pick<ConfigProblem, 'suggestion' | 'deniedFile'> {
+  return { suggestion: readFailure(error), ...(isDenied(error) && { deniedFile: path }) };
 }
 
 export class ConfigError extends WardenError {
   readonly problems: readonly ConfigProblem[];
 
-  /** @param file the configuration file, if it is not the default one */
-  constructor(problems: readonly ConfigProblem[], file?: string) {
-    const isFromEnvironment = problems.every((problem) => problem.origin.kind === 'environment');
-    const usage = problems.every((problem) => problem.origin.kind === 'flag');
-    const subject = usage ? 'the command line' : 'the configuration';
-    const lines = problems.map(describeProblem);
-    const check = command('etcd-warden', 'config', 'check', ...(file === undefined ? [] : ['--config', file]));
-    const message =
-      lines.length === 1
-        ? `${subject} has an error: ${lines[0]}`
-        : `${subject} has ${lines.length} errors:\n${lines.map((line) => `  - ${line}`).join('\n')}`;
-    super(usage ? 'usage' : 'config-invalid', message, {
-      hint: usage
-        ? '--help lists the options of the command'
-        : isFromEnvironment
-          ? '`etcd-warden config docs` describes every option and environment variable'
-          : `\`etcd-warden config docs\` describes every option, and \`${check}\` checks the corrected file`,
-    });
+  /**
+   * @param file the configuration file, if it is not the default one
+   * @param canUseSudo whether an operator runs the command without root
+   */
+  constructor(problems: readonly ConfigProblem[], file?: string, canUseSudo = false) {
+    const isUsage = problems.every((problem) => problem.origin.kind === 'flag');
+    const denial = canUseSudo ? describeDenial(problems) : undefined;
+    const { message, hint } = denial ?? describeProblems(problems, isUsage, file);
+    super(isUsage ? 'usage' : 'config-invalid', message, { hint });
     this.name = 'ConfigError';
-    this.problems = problems;
+    this.problems = problems.map((problem) => ({ ...problem, deniedFile: undefined }));
   }
+}
+
+interface ErrorText {
+  readonly message: string;
+  readonly hint: string;
+}
+
+/** Nothing may be wrong with the configuration, and other problems may only result from the unread files. */
+function describeDenial(problems: readonly ConfigProblem[]): ErrorText | undefined {
+  const files = new Set(problems.flatMap(({ deniedFile }) => deniedFile ?? []));
+  if (files.size === 0) return undefined;
+  return { message: `this user has no permission to read ${[...files].join(', ')}`, hint: SUDO_HINT };
+}
+
+function describeProblems(problems: readonly ConfigProblem[], isUsage: boolean, file: string | undefined): ErrorText {
+  const subject = isUsage ? 'the command line' : 'the configuration';
+  const lines = problems.map(describeProblem);
+  const message =
+    lines.length === 1
+      ? `${subject} has an error: ${lines[0]}`
+      : `${subject} has ${lines.length} errors:\n${lines.map((line) => `  - ${line}`).join('\n')}`;
+  if (isUsage) return { message, hint: '--help lists the options of the command' };
+  if (problems.every((problem) => problem.origin.kind === 'environment'))
+    return { message, hint: '`etcd-warden config docs` describes every option and environment variable' };
+  const check = command('etcd-warden', 'config', 'check', ...(file === undefined ? [] : ['--config', file]));
+  return { message, hint: `\`etcd-warden config docs\` describes every option, and \`${check}\` checks the corrected file` };
 }
 
 function describeProblem(problem: ConfigProblem): string {

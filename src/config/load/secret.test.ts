@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { realFiles } from './file-access.ts';
+import { type FileAccess, realFiles } from './file-access.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
 import { ConfigError } from './problems.ts';
 
@@ -243,6 +243,48 @@ describe('a secret', () => {
     const { config, warnings } = loadConfig({ env: {}, files });
     expect(config.notify.receivers).toHaveLength(1);
     expect(warnings.filter((warning) => warning.includes(`LoadCredential=notify-slack-url:${stored}`))).toHaveLength(count);
+  });
+
+  describe('in a directory that is closed to this user', () => {
+    const path = '/etc/etcd-warden/config.yaml';
+    const denied = Object.assign(new Error('EACCES: permission denied'), { code: 'EACCES' });
+    const text =
+      'clusters: {main: {endpoints: [a:1], user: root, password: "credential:pw", tls: {caFile: "credential:ca"}}}\nstores: {disk: {type: local, path: /srv}}';
+    const files: FileAccess = {
+      read(each) {
+        if (each === path) return text;
+        throw denied;
+      },
+      stat(each) {
+        if (each === path) return { kind: 'file', mode: 0o644 };
+        return each.startsWith('/etc/credstore/') ? { kind: 'unknown', error: denied } : undefined;
+      },
+    };
+
+    test('makes an operator use sudo, and is no error of the configuration', () => {
+      expect(() => loadConfig({ env: {}, files, uid: 1001 })).toThrow(
+        expect.objectContaining({
+          code: 'config-invalid',
+          message: 'this user has no permission to read /etc/credstore/etcd-warden.ca, /etc/credstore/etcd-warden.pw',
+          hint: 'run the command with sudo',
+        }),
+      );
+    });
+
+    test('is reported to a service with its option, and not as missing', () => {
+      const loadInPod = (): unknown => loadConfig({ env: { KUBERNETES_SERVICE_HOST: 'api' }, files, uid: 1001 });
+      expect(loadInPod).toThrow(/tls\.caFile.*no permission to read the file\n.*password.*no permission to read the file$/);
+    });
+
+    test('may be the configuration itself, which is then skipped with a warning', () => {
+      const { config, warnings } = loadConfig({
+        env: {},
+        files: { ...files, stat: () => ({ kind: 'unknown', error: denied }) },
+        uid: 1001,
+      });
+      expect(config.file).toBeUndefined();
+      expect(warnings).toEqual([expect.stringMatching(/config\.yaml is not used: this user has no permission.*sudo/)]);
+    });
   });
 
   test('does not appear in logs and JSON', () => {

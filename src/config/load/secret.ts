@@ -11,6 +11,7 @@ import type { Origin } from '../options/option.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { Secret, SecretSource } from '../values.ts';
+import { isDenied, sudoHintFor } from '../../util/permission.ts';
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -43,6 +44,16 @@ export class UnusableSecret extends WardenError {
   }
 }
 
+/** This user may not read the file of the secret. */
+class DeniedSecret extends WardenError {
+  readonly file: string;
+
+  constructor(file: string, origin: string, error: unknown) {
+    super('config-invalid', `the secret from ${origin} cannot be read: ${readFailure(error)}`, { hint: sudoHintFor(error) });
+    this.file = file;
+  }
+}
+
 export function resolveSecret(request: SecretRequest, context: SecretContext): Secret | undefined {
   const found = find(request, context);
   if (found === undefined) return undefined;
@@ -57,7 +68,13 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
     context.problems.push(
       error instanceof UnusableSecret
         ? { path, origin, expected: `${error.expected} in ${secret.origin}` }
-        : { path, origin, expected: 'a readable secret', suggestion: (error as Error).message },
+        : {
+            path,
+            origin,
+            expected: 'a readable secret',
+            suggestion: (error as Error).message,
+            ...(error instanceof DeniedSecret && { deniedFile: error.file }),
+          },
     );
   }
   return secret;
@@ -161,6 +178,7 @@ function fileSecret(path: string, files: FileAccess, credentialOrigin?: string):
       try {
         text = files.read(path);
       } catch (error) {
+        if (isDenied(error)) throw new DeniedSecret(path, origin, error);
         return fail(origin, readFailure(error));
       }
       if (files.stat(path)?.kind === 'stream') cached = text;
@@ -189,7 +207,14 @@ export function findCredentialPath(name: string, env: SecretContext['env'], file
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   if (directory !== '') return join(directory, name);
   const stored = CREDENTIAL_STORES.map((store) => credentialStorePath(name, store));
-  return stored.find((path) => files.stat(path)?.kind === 'file') ?? join(UNIT_CREDENTIALS, name);
+  const delivered = join(UNIT_CREDENTIALS, name);
+  const found = [...stored, delivered].find((path) => files.stat(path)?.kind === 'file');
+  return found ?? findUnknownCredential(name, files) ?? delivered;
+}
+
+/** Returns the first location that could not be checked. The credential may be there, so it is not reported as missing. */
+function findUnknownCredential(name: string, files: FileAccess): string | undefined {
+  return CREDENTIAL_STORES.map((store) => credentialStorePath(name, store)).find((path) => files.stat(path)?.kind === 'unknown');
 }
 
 function credentialFile(name: string, { env, files, fileless }: SecretContext): string | undefined {
@@ -210,8 +235,10 @@ function credentialSecret(name: string, context: SecretContext): Secret {
     const undelivered = `the running service lacks the credential ${name}: restart it. If that does not help, as before systemd 251, first add \`LoadCredential=${name}:${path}\` with \`systemctl edit etcd-warden\``;
     return { ...fileSecret(path, files, origin), ...(isUndelivered && { undelivered }) };
   }
+  const unknown = findUnknownCredential(name, files);
+  if (unknown !== undefined) return fileSecret(unknown, files, origin);
   // The error is deferred, because commands that do not use the secret must work outside the service.
-  const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} is missing or not accessible to this user`;
+  const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} does not exist`;
   return { origin, read: () => fail(origin, reason) };
 }
 

@@ -1,6 +1,6 @@
 /** One section of the configuration (the top level, a cluster or a store) while it is validated and converted. */
 import type { FormatName, Option, Use } from '../options/option.ts';
-import type { ConfigProblem } from './problems.ts';
+import { type ConfigProblem, unreadable } from './problems.ts';
 import { setNested, type Entry } from './schema.ts';
 import { resolveSecret, type SecretContext } from './secret.ts';
 import { fieldOf, type Schedule, type Secret, type TimeWindow, type Values } from '../values.ts';
@@ -70,7 +70,7 @@ export class Section {
     if (entry.value === undefined && value !== undefined) this.entries.set(path, { ...entry, value });
   }
 
-  problem(path: string, expected: string, more: Pick<ConfigProblem, 'value' | 'suggestion'> = {}): void {
+  problem(path: string, expected: string, more: Pick<ConfigProblem, 'value' | 'suggestion' | 'deniedFile'> = {}): void {
     const { path: fullPath, origin } = this.entry(path);
     this.context.problems.push({ path: fullPath, origin, expected, ...more });
   }
@@ -94,10 +94,11 @@ export class Section {
     const { check, files } = this.context;
     const file = this.get(path);
     if (!check || typeof file !== 'string') return;
-    const kind = files.stat(file)?.kind;
-    if (kind !== undefined && kind !== 'directory') return;
-    const suggestion = kind === 'directory' ? 'it is a directory' : 'there is no such file, or this user has no permission to access it';
-    this.problem(path, 'a readable file', { value: JSON.stringify(file), suggestion });
+    const found = files.stat(file);
+    const value = JSON.stringify(file);
+    if (found === undefined) this.problem(path, 'a readable file', { value, suggestion: 'there is no such file' });
+    else if (found.kind === 'directory') this.problem(path, 'a readable file', { value, suggestion: 'it is a directory' });
+    else if (found.kind === 'unknown') this.problem(path, 'a readable file', { value, ...unreadable(file, found.error) });
   }
 
   /** Resolves a secret. Its systemd credential may be specific to this cluster or store, or shared by all. */

@@ -11,6 +11,7 @@ import { readCertificates, toUtf8 } from '../../config/load/file-access.ts';
 import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../util/net/ca-certificates.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
+import { sudoHintFor } from '../../util/permission.ts';
 
 type TlsAccess = NonNullable<ClusterAccess['tls']>;
 
@@ -141,6 +142,9 @@ function read<T>(what: string, file: string | undefined, reader: (file: string) 
   try {
     return reader(file);
   } catch (error) {
-    throw new WardenError('tls-failed', `the ${what} file ${file} cannot be read: ${asError(error).message}`, { cause: error });
+    throw new WardenError('tls-failed', `the ${what} file ${file} cannot be read: ${asError(error).message}`, {
+      hint: sudoHintFor(error),
+      cause: error,
+    });
   }
 }

@@ -14,6 +14,8 @@ import { walDirectoryOf } from '../../data-dir/data-dir.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
+import { diskError } from '../../archive/disk-errors.ts';
+import { isDenied } from '../../util/permission.ts';
 
 export interface DataDirectory {
   readonly path: string;
@@ -177,8 +179,14 @@ async function readNewestMtimeMs(paths: readonly string[]): Promise<number> {
   return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
 }
 
+/** @throws WardenError `disk-failed` if this user may not look for the file */
 async function isFile(path: string): Promise<boolean> {
-  return (await stat(path).catch(() => undefined))?.isFile() === true;
+  try {
+    return (await stat(path)).isFile();
+  } catch (error) {
+    if (isDenied(error)) throw await diskError(error, 'read', path, 0);
+    return false;
+  }
 }
 
 /** Formats the member ID and cluster ID for messages. */

@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import { openFile } from '../../archive/file-access.ts';
 import { ENTRY, type Flaw, HARD_STATE, METADATA, numbersIn, readLogFile, SNAPSHOT } from '../../data-dir/wal.ts';
 import { readAhead } from '../build/database/rewrite.ts';
+import { asError } from '../../errors.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 
 export interface EntryLocation {
   readonly term: number;
@@ -49,7 +51,9 @@ const FILE_NAME = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
  * @returns an error message if there is no readable log
  */
 export async function readRaftLog(directory: string, applied: number, signal: AbortSignal): Promise<RaftLog | string> {
-  const files = logFiles(await readdir(directory).catch(() => []));
+  const names = await readdir(directory).catch(ignoreErrno('ENOENT', 'ENOTDIR')).catch(asError);
+  if (names instanceof Error) return `the write-ahead log cannot be read: ${names.message}`;
+  const files = logFiles(names ?? []);
   if (files.length === 0) return `${directory} has no write-ahead log`;
   const start = Math.max(
     0,

@@ -1,8 +1,8 @@
 /** Translates operating system errors into errors that users understand. */
-import { dirname } from 'node:path';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { StoreFull } from '../store-full.ts';
 import { isErrno } from '../../util/errno.ts';
+import { deniedHintOf, readDenial } from './denied-hint.ts';
 import { readFreeBytes } from './free-space.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
@@ -38,15 +38,8 @@ export async function localError(error: unknown, path: string, needed?: number):
   if (isFull(error)) return diskFull(path, await readNearestFreeBytes(path), needed, error);
   const meaning = MEANINGS[errno];
   if (meaning === undefined) return new WardenError('disk-failed', `${path} failed: ${asError(error).message}`, { cause: error });
-  const hint = meaning.code === 'store-denied' ? ownerHint(error as NodeJS.ErrnoException, path) : meaning.hint;
+  const hint = meaning.code === 'store-denied' ? deniedHintOf(await readDenial(error as NodeJS.ErrnoException, path)) : meaning.hint;
   return new WardenError(meaning.code, `${path} ${meaning.text} (${errno})`, { hint, cause: error });
-}
-
-/** Names the exact file, because a single file that belongs to another user is enough to cause the error. */
-function ownerHint(error: NodeJS.ErrnoException, path: string): string {
-  // A directory that could not be created has no owner, so name its parent.
-  const at = error.syscall === 'mkdir' && error.path !== undefined ? dirname(error.path) : (error.path ?? path);
-  return `check the owner of ${at}: the entire store must belong to the user that runs etcd-warden (uid ${process.geteuid?.() ?? 'unknown'})`;
 }
 
 export function diskFull(path: string, free: number | undefined, needed: number | undefined, cause?: unknown): WardenError {

@@ -7,6 +7,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/object-keys.ts';
+import { ignoreErrno } from '../../util/errno.ts';
 import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
@@ -188,7 +189,7 @@ async function hasOwnDirectories(root: string, { manifests, disks }: StoreState)
 }
 
 async function objectExists(root: string, key: string): Promise<boolean> {
-  return succeeds(lstat(join(root, key)));
+  return (await lstat(join(root, key)).catch(ignoreErrno('ENOENT', 'ENOTDIR'))) !== undefined;
 }
 
 /** Searches only cluster directories. Others, such as `lost+found`, may be unreadable. */

@@ -80,7 +80,9 @@ export async function resolveRoot(path: string): Promise<string | undefined> {
   }
   refuseSystem(path, resolved);
   if (!(await stat(resolved)).isDirectory()) {
-    throw new WardenError('store-unavailable', `${path} is a file, not a directory`, { hint: 'a local store needs its own directory' });
+    throw new WardenError('store-unavailable', `${path} is a file, not a directory`, {
+      hint: 'a local store needs its own directory. To read a snapshot file, pass its path without --from',
+    });
   }
   return resolved;
 }

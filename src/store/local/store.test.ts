@@ -19,7 +19,7 @@ import {
 import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, onTestFinished, beforeEach, describe, expect, test, vi } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { createSpool } from '../../archive/spool.ts';
 import type { Store } from '../types.ts';
@@ -331,6 +331,8 @@ describe('the root of a local store', () => {
 
   test('the error names the directory that belongs to another user', async () => {
     vi.spyOn(process, 'geteuid').mockReturnValue(1_000);
+    vi.stubEnv('STATE_DIRECTORY', '/var/lib/etcd-warden');
+    onTestFinished(() => void vi.unstubAllEnvs());
     const denied = Object.assign(new Error('EACCES: permission denied'), { code: 'EACCES', path: join(path, 'main/checks') });
     expect(await localError(denied, path)).toMatchObject({
       code: 'store-denied',

@@ -3,6 +3,8 @@ import { command } from '../../util/quote.ts';
 import { CredentialsFailure } from '../credentials-failure.ts';
 import { diagnose } from './faults.ts';
 import { sharedFiles, type SharedSettings } from './shared-settings.ts';
+import { readFailure, realFiles } from '../../config/load/file-access.ts';
+import { isErrno } from '../../util/errno.ts';
 
 export function credentialsFailure(error: unknown, shared: SharedSettings, env: NodeJS.ProcessEnv = process.env): CredentialsFailure {
   const [source, hint] = sourceOf(shared, env);
@@ -38,6 +40,8 @@ function sourceOf({ profile, section }: SharedSettings, env: NodeJS.ProcessEnv):
     return ['the container credentials endpoint', 'check the EKS Pod Identity association and its agent, or the role of the ECS task'];
   if (profile !== undefined) {
     const { configFilepath, filepath } = sharedFiles();
+    const failure = findReadFailure([configFilepath, filepath]);
+    if (failure !== undefined) return [`profile ${name}`, failure];
     return section === undefined
       ? [
           `profile ${name}, which does not exist`,
@@ -49,4 +53,16 @@ function sourceOf({ profile, section }: SharedSettings, env: NodeJS.ProcessEnv):
     'the environment, the shared AWS files or an instance role',
     'set `accessKeyIdFile` and `secretAccessKeyFile` of this store, both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; or attach a role to this host or pod',
   ];
+}
+
+/** The SDK treats a file that it cannot read as empty. */
+function findReadFailure(paths: readonly string[]): string | undefined {
+  for (const path of paths) {
+    try {
+      realFiles.read(path);
+    } catch (error) {
+      if (!isErrno(error, 'ENOENT', 'ENOTDIR')) return `${path} cannot be read: ${readFailure(error)}`;
+    }
+  }
+  return undefined;
 }
