@@ -142,3 +142,8 @@ export function errorDetails(thrown: unknown): ErrorDetails {
   if (!(error instanceof WardenError)) return { code: 'failed', message: error.message };
   return { code: error.code, message: error.message, ...(error.hint === undefined ? {} : { hint: error.hint }) };
 }
+
+/** Joins the message and the hint, for places that have only one line. */
+export function explained({ message, hint }: { readonly message: string; readonly hint?: string | undefined }): string {
+  return hint === undefined ? message : `${message}; ${hint}`;
+}

@@ -78,6 +78,7 @@ export async function withCatalog(
     const catalog = await loadCatalog(stores, cluster, invocation.context, options);
     if (hidden && stores.some(({ versions }) => versions !== undefined))
       await (await import('./hidden-backups.ts')).warnAboutHidden(invocation, stores, catalog);
+    if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
   });
 }
@@ -135,7 +136,8 @@ export async function resolveCluster(invocation: Invocation, stores: readonly St
   const { loaded, context } = invocation;
   const { resolveClusterToRead } = await import('../catalog/load.ts');
   return resolveClusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal).catch(async (error: unknown) => {
-    throw await (await import('./hidden-backups.ts')).withHiddenHint(error, invocation, stores);
+    const [{ withHiddenHint }, { withForeignHint }] = await Promise.all([import('./hidden-backups.ts'), import('./foreign-snapshots.ts')]);
+    throw await withHiddenHint(await withForeignHint(error, invocation, stores), invocation, stores);
   });
 }
 

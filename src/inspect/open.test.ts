@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { zstdCompressSync } from 'node:zlib';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { keyOfData, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { boltFile } from '../../test/support/database/bolt-file.ts';
@@ -144,6 +144,8 @@ describe('snapshot files', () => {
     ['with a trailer', Buffer.concat([PLAIN, Buffer.alloc(32)])],
     ['longer than its pages', Buffer.concat([PLAIN, Buffer.alloc(4096)])],
     ['seekable', BODY],
+    ['gzip', gzipSync(PLAIN)],
+    ['gzip in two members', Buffer.concat([gzipSync(PLAIN.subarray(0, 1000)), gzipSync(PLAIN.subarray(1000))])],
     ['in one frame without a table', zstdCompressSync(PLAIN)],
     ['in two frames', Buffer.concat([zstdCompressSync(PLAIN.subarray(0, 1000)), zstdCompressSync(PLAIN.subarray(1000))])],
   ])('opens a snapshot: %s', async (name, bytes) => {
@@ -156,8 +158,30 @@ describe('snapshot files', () => {
     const parts: Buffer[] = [];
     for await (const part of streamSnapshot(opened, { identities: undefined, signal })) parts.push(Buffer.from(part));
     expect(Buffer.concat(parts).subarray(0, PLAIN.length).equals(PLAIN)).toBe(true);
-    await expect(opened.file.read(bytes.length * 100, 1)).rejects.toBeInstanceOf(WardenError);
+    await expect(opened.file.read(PLAIN.length * 100, 1)).rejects.toBeInstanceOf(WardenError);
     await opened.close();
+  });
+
+  test.each([
+    ['truncated', gzipSync(PLAIN).subarray(0, -10), 'verification-failed', 'damaged or incomplete'],
+    ['with a wrong checksum', Buffer.concat([gzipSync(PLAIN).subarray(0, -8), Buffer.alloc(8)]), 'verification-failed', 'damaged'],
+    ['of a failed pipeline', gzipSync(''), 'not-bolt', 'contains an empty file'],
+    ['of a tar archive', gzipSync(`${'\0'.repeat(257)}ustar`), 'not-bolt', 'contains a tar archive'],
+  ])('refuses a gzip file: %s', async (name, bytes, code, message) => {
+    const path = join(directory, `${name}.gz`);
+    writeFileSync(path, bytes);
+    await expect(openSnapshot(path, { stores: [], signal })).rejects.toMatchObject({ code, message: expect.stringContaining(message) });
+  });
+
+  test('an object in a bucket is not reported as missing, and a signed URL is not repeated', async () => {
+    await expect(openSnapshot('s3://bkt/old/a.db', { stores: [], signal })).rejects.toMatchObject({
+      code: 'usage',
+      hint: expect.stringContaining('`aws s3 cp s3://bkt/old/a.db ./a.db`'),
+    });
+    await expect(openSnapshot('https://host/a.db?sig=secret', { stores: [], signal })).rejects.toMatchObject({
+      message: 'a snapshot must be a file on this host, not a URL',
+      hint: expect.not.stringContaining('secret'),
+    });
   });
 
   test('a directory, a device and a missing file each cause their own error', async () => {

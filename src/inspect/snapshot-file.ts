@@ -1,23 +1,26 @@
 /** Opens a snapshot file: as etcdctl saves it, or compressed, zipped or encrypted. Reports the type of any other file. */
-import { createReadStream } from 'node:fs';
+import { createReadStream, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isAge } from '../archive/age/age.ts';
 import { decodeBytes } from '../archive/decode.ts';
 import { diskError } from '../archive/disk-errors.ts';
 import { checkedAccess, withFile } from '../archive/file-access.ts';
+import { gunzip, isGzip } from '../archive/gzip.ts';
 import { openPath, type OpenArchive } from '../archive/open.ts';
 import { isZip, readZip, unzip } from '../archive/zip.ts';
 import { readMetas } from '../boltdb/meta.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { usageError, WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
+import { isDenied } from '../util/permission.ts';
 import { command } from '../util/quote.ts';
 import { foreignKind } from './file-type.ts';
+import { downloadHint, isAddress } from './remote-file.ts';
 import { inspectScratch } from './scratch.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchDirectory' | 'note' | 'progress'> & {
-  /** Holds the contents of a zip archive. Default: an unencrypted file in the scratch directory. */
+  /** Holds the contents of a zip or gzip file. Default: an unencrypted file in the scratch directory. */
   readonly scratch?: Scratch;
 };
 
@@ -30,7 +33,7 @@ const START_LENGTH = 4096;
 /** @throws WardenError `nothing-found`, `usage`, `not-bolt`, `key-missing`, `verification-failed`, `disk-failed`, `disk-full` */
 export async function openSnapshotFile(path: string, options: FileOptions): Promise<OpenedSnapshot> {
   await requireFile(path);
-  const file = await openAnyFile(path, options);
+  const file = await withoutGzip(await openAnyFile(path, options), path, options);
   try {
     await requireDatabase(file, path, options.signal);
     return { name: path, file, backup: undefined, store: undefined, close: () => file.close() };
@@ -40,7 +43,13 @@ export async function openSnapshotFile(path: string, options: FileOptions): Prom
   }
 }
 
-async function requireFile(path: string): Promise<void> {
+/** @throws WardenError `nothing-found`, `usage`, `disk-failed` */
+export async function requireFile(path: string): Promise<Stats> {
+  if (isAddress(path))
+    throw usageError(
+      'a snapshot must be a file on this host, not a URL',
+      `${downloadHint(path)}, and pass its path. For a backup of etcd-warden, name its store with --from`,
+    );
   const found = await stat(path).catch(async (error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw await diskError(error, 'open', path, 0);
     throw new WardenError('nothing-found', `the file ${path} does not exist`, {
@@ -48,7 +57,9 @@ async function requireFile(path: string): Promise<void> {
     });
   });
   if (found.isDirectory()) {
-    const database = await stat(`${path}/${DATABASE}`).catch(() => undefined);
+    const database = await stat(`${path}/${DATABASE}`).catch(async (error: unknown) => {
+      if (isDenied(error)) throw await diskError(error, 'read', path, 0);
+    });
     const hint =
       database === undefined
         ? `to list backups in this directory: ${command('etcd-warden', 'list', '--from', path)}`
@@ -56,6 +67,7 @@ async function requireFile(path: string): Promise<void> {
     throw new WardenError('usage', `${path} is a directory, not a snapshot`, { hint });
   }
   if (!found.isFile()) throw usageError(`${path} is not a regular file`, 'save the snapshot to a file first');
+  return found;
 }
 
 async function openAnyFile(path: string, options: FileOptions): Promise<OpenArchive> {
@@ -69,7 +81,7 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
     const scratch = options.scratch ?? inspectScratch(options.scratchDirectory, { encrypted: false });
     return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
   }
-  const kind = foreignKind(path, start);
+  const kind = isGzip(start) ? undefined : foreignKind(path, start);
   if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
   try {
     return await openPath(path, options);
@@ -83,6 +95,23 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
   const encrypted = isAge(start);
   const scratch = inspectScratch(options.scratchDirectory, { encrypted });
   return { ...(await unpack(path, decodeBytes(stored, path, options), scratch, signal)), encrypted, compressed: true };
+}
+
+/** gzip is the innermost layer, as after `gzip | age`. Returns other files unchanged. */
+async function withoutGzip(file: OpenArchive, path: string, options: FileOptions): Promise<OpenArchive> {
+  const { signal, progress } = options;
+  const { encrypted } = file;
+  let isReturned = false;
+  try {
+    isReturned = !isGzip(await file.read(0, Math.min(START_LENGTH, file.size), signal));
+    if (isReturned) return file;
+    const plain = counted(gunzip(file, path, signal), (bytes) => progress?.({ step: 'read', message: `decompressing ${path}`, bytes }));
+    const given = encrypted ? undefined : options.scratch;
+    const scratch = given ?? inspectScratch(options.scratchDirectory, { encrypted });
+    return { ...(await unpack(path, plain, scratch, signal)), encrypted, compressed: false };
+  } finally {
+    if (!isReturned) await file.close();
+  }
 }
 
 function readFileStart(path: string): Promise<Buffer> {

@@ -1,25 +1,23 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { importSnapshot } from './import.ts';
 
-// File permissions do not apply to root.
-vi.mock('node:fs/promises', async (original) => ({ ...(await original<object>()), stat: vi.fn<typeof stat>() }));
-
 const directory = mkdtempSync(join(tmpdir(), 'import-'));
 afterAll(() => rmSync(directory, { recursive: true }));
+// File permissions do not apply to root, so a loop of links stands for a file that cannot be checked.
+symlinkSync('loop.db', join(directory, 'loop.db'));
 
 test.each([
-  ['EACCES', 'disk-failed', 'cannot open /srv/a.db: permission denied (EACCES)'],
-  ['ENOENT', 'nothing-found', 'there is no file /srv/a.db'],
-])('a file to import that fails with %s is reported as %s', async (errno, code, message) => {
-  vi.mocked(stat).mockRejectedValueOnce(Object.assign(new Error(errno), { code: errno }));
+  ['loop.db', 'disk-failed', /^cannot open .*ELOOP/],
+  ['none.db', 'nothing-found', /does not exist$/],
+])('the file to import %s is reported as %s', async (name, code, message) => {
+  const path = join(directory, name);
   const { signal } = new AbortController();
   const context = { config: daemonConfig(directory), logger: silentLogger, signal, progress: () => undefined, now: () => new Date() };
-  const request = { cluster: 'prod', files: ['/srv/a.db'], recipients: [], identities: undefined };
-  await expect(importSnapshot('/srv/a.db', [], request, context)).rejects.toMatchObject({ code, message });
+  const request = { cluster: 'prod', files: [path], recipients: [], identities: undefined };
+  await expect(importSnapshot(path, [], request, context)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
 });

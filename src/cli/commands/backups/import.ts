@@ -1,6 +1,6 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ImportLine } from '../../../backup/transfer/import.ts';
-import { errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
+import { errorDetails, type ErrorDetails, explained, usageError } from '../../../errors.ts';
 import { clusterOf, targetStoresOf, withStores } from '../../../store/stores.ts';
 import { count } from '../../../util/plural.ts';
 import { commonExitCode } from '../../output/failure.ts';
@@ -13,7 +13,7 @@ import { NAMES_CLUSTER } from '../../flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected. Without recipients, an encrypted file is stored encrypted for the identity that decrypts it.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
+    'Verifies snapshots from other tools and stores them as backups. Files can be plain, .gz, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected. Without recipients, an encrypted file is stored encrypted for the identity that decrypts it.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
   exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
   examples: [
     ['etcd-warden import ./snapshot.db --cluster prod', 'to the stores of a configured cluster'],
@@ -87,8 +87,8 @@ function undatedText(lines: readonly Line[]): Text {
 }
 
 function reasonOf(line: Line): string {
-  if (line.outcome === 'failed') return line.error.message;
+  if (line.outcome === 'failed') return explained(line.error);
   if (line.outcome === 'present') return ['the same database is already stored', line.warning].filter(Boolean).join('; ');
-  const failures = line.stores.flatMap(({ store, error }) => (error === undefined ? [] : [`${store}: ${error.message}`]));
+  const failures = line.stores.flatMap(({ store, error }) => (error === undefined ? [] : [`${store}: ${explained(error)}`]));
   return [...(line.undated === true ? ['undated'] : []), ...(line.warning === undefined ? [] : [line.warning]), ...failures].join('; ');
 }
