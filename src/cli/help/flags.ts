@@ -22,13 +22,14 @@ const HEADINGS: Readonly<Record<string, string>> = {
   'Retention and change log:': 'retention changes',
   'Maintenance:': 'maintenance coordinate data-dir doctor',
   'Restores and drills:': 'restore drill',
-  'Daemon:': 'daemon http api notify',
+  'Notifications:': 'notify',
+  'Daemon:': 'daemon http api',
   'General:': 'call log state-dir',
 };
 const headingOf = (name: string): string | undefined => Object.keys(HEADINGS).find((key) => HEADINGS[key]!.split(' ').includes(name));
 
-/** Without a configuration file, as in a disaster, these flags locate an object store. */
-const STORE_FLAGS = ['s3-endpoint', 's3-region', 'azure-account'];
+/** Without a configuration file, as in a disaster, these flags reach an object store. */
+const STORE_FLAGS = ['s3-endpoint', 's3-region', 's3-cacert', 'azure-account', 'azure-cacert'];
 
 const OTHER_FLAGS = Object.entries({
   json: 'print one JSON document (docs/json.md)',

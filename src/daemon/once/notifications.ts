@@ -1,4 +1,5 @@
 /** Tells the receivers about the problems that remain at the end of a single run, and about those that have cleared. */
+import { hostname } from 'node:os';
 import type { ClusterConfig, Receiver } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -46,11 +47,20 @@ interface Problems {
   readonly ttlMs: number;
 }
 
-/** Never rejects. A receiver that fails gets its notices from the next run. */
-export async function notify({ cluster, conditions, sender, ttlMs }: Problems, context: JobContext): Promise<void> {
+/** Each pod of a CronJob has a different host name. */
+export function senderOf(inPod: boolean): string {
+  return inPod ? 'job' : hostname();
+}
+
+/**
+ * Never rejects. A receiver that fails gets its notices from the next run.
+ * @returns the errors of those receivers
+ */
+export async function notify({ cluster, conditions, sender, ttlMs }: Problems, context: JobContext): Promise<Error[]> {
   const { config, logger, signal, now } = context;
   const { receivers, repeatMs } = config.notify;
   const nowMs = now().getTime();
+  const errors: Error[] = [];
 
   const notifyReceiver = async (receiver: Receiver, record: readonly SentNotice[]): Promise<readonly SentNotice[]> => {
     const before = record.filter((notice) => notice.receiver === receiver.kind);
@@ -61,6 +71,7 @@ export async function notify({ cluster, conditions, sender, ttlMs }: Problems, c
       await send(receiver, notices, nowMs, signal);
       return after;
     } catch (error) {
+      errors.push(asError(error));
       logger.warn({ receiver: receiver.kind, error: asError(error) }, 'cannot send a notification; the next run will retry');
       return before;
     }
@@ -70,6 +81,7 @@ export async function notify({ cluster, conditions, sender, ttlMs }: Problems, c
     const byReceiver = await Promise.all(receivers.map((receiver) => notifyReceiver(receiver, record)));
     return byReceiver.flat();
   });
+  return errors;
 }
 
 interface NoticeFacts {

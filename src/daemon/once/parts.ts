@@ -1,7 +1,7 @@
 /** Derives from the jobs of a single run which of its parts succeeded, and its exit code. */
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { type ErrorCode, errorDetails, ERRORS } from '../../errors.ts';
+import { type ErrorCode, errorDetails, ERRORS, explained } from '../../errors.ts';
 import { noticeText, obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
@@ -57,7 +57,7 @@ export function exitCodeOf(parts: readonly Part[]): number {
 function evaluateBackup(jobs: JobResults, { unaccepted, inventory }: StoredHistory): Verdict {
   const backup = jobs.last('backup');
   if (backup === undefined) return failed('interrupted', ['the backup did not start']);
-  if (backup instanceof Error) return failed(errorDetails(backup).code, [explain(backup)]);
+  if (backup instanceof Error) return failed(errorDetails(backup).code, [explained(backup)]);
 
   // A store that failed during the backup may have received a copy since.
   const { id, suspect, revision, storedBytes } = backup;
@@ -88,8 +88,8 @@ function evaluateBackup(jobs: JobResults, { unaccepted, inventory }: StoredHisto
 function evaluateMaintenance(jobs: JobResults): Verdict {
   const round = jobs.last('maintain') ?? jobs.last('trim');
   if (round === undefined) return NOTHING;
-  if (round instanceof Error) return failed('maintenance-failed', [explain(round)]);
-  if (round.failure !== undefined) return failed('maintenance-failed', [explain(round.failure)]);
+  if (round instanceof Error) return failed('maintenance-failed', [explained(round)]);
+  if (round.failure !== undefined) return failed('maintenance-failed', [explained(round.failure)]);
 
   const obstacles = describeObstacles(round);
   const actions = roundsOf(jobs).flatMap((each) => each.actions);
@@ -116,7 +116,7 @@ function describeObstacles({ outcome, plan }: RoundResult): string[] {
 
 function evaluateVerification(jobs: JobResults): Verdict {
   const lines = jobs.results('verify').flat();
-  const problems = [...lines.flatMap(verificationProblemsOf), ...jobs.errors('verify').map(explain)];
+  const problems = [...lines.flatMap(verificationProblemsOf), ...jobs.errors('verify').map(explained)];
   if (problems.length > 0) return failed('reverification-failed', problems);
   return done(lines.filter(({ outcome }) => outcome === 'ok').map(({ id, store }) => `${id} on ${store} is intact`));
 }
@@ -148,8 +148,8 @@ function listingProblemsOf(jobs: JobResults): string[] {
 /** Each job retries what the one before it left. */
 function copyProblemsOf(jobs: JobResults): string[] {
   const lines = jobs.last('copy') ?? [];
-  if (lines instanceof Error) return [explain(lines)];
-  return lines.flatMap(({ id, to, error }) => (error === undefined ? [] : [`${id} was not copied to ${to}: ${explain(error)}`]));
+  if (lines instanceof Error) return [explained(lines)];
+  return lines.flatMap(({ id, to, error }) => (error === undefined ? [] : [`${id} was not copied to ${to}: ${explained(error)}`]));
 }
 
 function evaluateRetention(jobs: JobResults): Verdict {
@@ -167,8 +167,4 @@ function done(messages: readonly string[]): Verdict {
 
 function failed(code: ErrorCode, messages: readonly string[]): Verdict {
   return { outcome: 'failed', code, messages };
-}
-
-function explain({ message, hint }: { readonly message: string; readonly hint?: string | undefined }): string {
-  return hint === undefined ? message : `${message}; ${hint}`;
 }

@@ -1,5 +1,4 @@
 /** Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners. */
-import { hostname } from 'node:os';
 import type { BackupResult } from '../../backup/backup.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -24,7 +23,7 @@ import { conditionsOf } from '../status/notification-conditions.ts';
 import { readiness } from '../status/readiness.ts';
 import { failedStoresOf, withoutRetries } from './failed-stores.ts';
 import { JobResults } from './job-results.ts';
-import { notify, quotaConditionsOf, withFailedParts } from './notifications.ts';
+import { notify, senderOf, quotaConditionsOf, withFailedParts } from './notifications.ts';
 import { hasFailed, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 
 export interface OnceRequest {
@@ -57,8 +56,7 @@ export async function runOnce({ clusters, inPod }: OnceRequest, context: JobCont
   context.signal.throwIfAborted();
   if (context.config.notify.receivers.length === 0) return finished;
 
-  // Each pod of a CronJob has a different host name.
-  const sender = inPod ? 'job' : hostname();
+  const sender = senderOf(inPod);
   for (const { cluster, parts, status, notices } of finished) {
     // `quotaConditionsOf` sends this finding as `quota-soon`, which receivers match on.
     const assessed = (await assess(status, stuck, context)).filter(({ code }) => code !== 'live-data-grows');

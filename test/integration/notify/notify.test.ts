@@ -1,8 +1,8 @@
 // @programs alertmanager etcd-3.6 prometheus
 /** Sends notifications and heartbeats to working and to faulty servers. */
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, until } from '../../support/processes.ts';
@@ -139,6 +139,25 @@ describe('one backup', () => {
     } finally {
       await receiver.close();
     }
+  });
+
+  test('notifies a receiver once about a failure, and then about its end', async () => {
+    const receiver = await startReceiver();
+    onTestFinished(() => receiver.close());
+    const store = join(directory, 'notified-store');
+    const args = ['backup', '--endpoints', cluster.endpoints.join(','), '--to', store, '--cluster', 'notified'];
+    const env = { ETCD_WARDEN_NOTIFY_SLACK_URL: receiver.url };
+    writeFileSync(store, 'a file instead of the directory');
+
+    expect((await runWarden(args, { env })).code).toBe(1);
+    expect((await runWarden(args, { env })).code).toBe(1);
+    expect(receiver.heard).toHaveLength(1);
+    expect(JSON.stringify(receiver.heard[0])).toContain('is a file, not a directory');
+
+    rmSync(store);
+    expect(await runWarden(args, { env })).toMatchObject({ code: 0, stderr: '' });
+    expect(receiver.heard).toHaveLength(2);
+    expect(JSON.stringify(receiver.heard[1])).toMatch(/resolved/i);
   });
 
   test('succeeds even if its heartbeat fails and its metrics cannot be written', async () => {

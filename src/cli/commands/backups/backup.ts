@@ -5,10 +5,10 @@ import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
 import { count, plural } from '../../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
-import { asError, errorDetails } from '../../../errors.ts';
+import { asError, errorDetails, explained } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
-import { ACCEPT_CLUSTER, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
+import { ACCEPT_CLUSTER, RECEIVER_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
 import { hintLine } from '../../output/hint.ts';
 import { indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
@@ -30,7 +30,7 @@ type BackupInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.',
+    'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.\nIf `notify` has receivers, they are told about a failure, and about the next success.',
   exitCodes: {
     0: 'the backup is on every store',
     3: 'some stores lack the backup, or --prune could not remove every expired backup',
@@ -52,6 +52,7 @@ export const definition = defineCommand({
     'member',
     'max-rate',
     'heartbeat-url-file',
+    ...RECEIVER_FLAGS,
     'proof',
     'proof-max-stall',
     'recipients',
@@ -69,7 +70,7 @@ export const definition = defineCommand({
     requireStore(cluster);
     if (invocation.options.prune === true) await confirmPeriods(invocation, cluster.name);
     const { metricsFile } = invocation.options;
-    // Metrics and the heartbeat only report on the backup, so their failure does not fail the backup.
+    // Metrics, notifications and the heartbeat only report on the backup, so their failure does not fail the backup.
     const writeMetrics = async (outcome: BackupResult | Error, maxAgeMs?: number): Promise<void> => {
       if (metricsFile === undefined) return;
       const { writeBackupMetrics } = await import('../../backup-metrics.ts');
@@ -83,18 +84,26 @@ export const definition = defineCommand({
       const { writeTerminationMessage } = await import('../../termination-message.ts');
       await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
     };
+    const notify = async (outcome: BackupAndPruning | Error): Promise<void> => {
+      if (loaded.config.notify.receivers.length === 0) return;
+      const { notifyAboutBackup } = await import('../../backup-notifications.ts');
+      await notifyAboutBackup(cluster, outcome, invocation);
+    };
     const newStores = cluster.backup.stores.filter((name) => {
       const store = loaded.config.stores[name];
       return store?.type === 'local' && !existsSync(store.path);
     });
     const accepts = invocation.options.acceptCluster === true;
     const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster) : undefined;
-    const { result, prune, maxAgeMs } = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
+    const taken = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
       const { aborted, reason } = context.signal;
       await reportFailure(asError(aborted ? reason : error));
-      if (!aborted) await writeMetrics(asError(error));
+      if (aborted) throw error;
+      await writeMetrics(asError(error));
+      await notify(asError(error));
       throw error;
     });
+    const { result, prune, maxAgeMs } = taken;
     await writeMetrics(result, maxAgeMs);
     if (exitCodeOf(result, prune) !== 0) {
       const { shortcomingsOf } = await import('../../termination-message.ts');
@@ -104,8 +113,9 @@ export const definition = defineCommand({
     if (heartbeatUrl !== undefined && result.outcome === 'complete' && result.suspect === undefined) {
       const { sendHeartbeat } = await import('../../../notify/heartbeat.ts');
       const error = await sendHeartbeat(heartbeatUrl, context.signal);
-      if (error !== undefined) printNote(output, `the heartbeat failed: ${error.message}`);
+      if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
     }
+    await notify(taken);
     return backupCommandResult({ ...result, loss }, prune, newStores, invocation);
   },
 });

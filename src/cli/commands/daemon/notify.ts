@@ -1,13 +1,16 @@
 import { errorDetails, usageError, WardenError } from '../../../errors.ts';
 import type { Notice } from '../../../notify/types.ts';
 import { defineCommand } from '../../command.ts';
+import { RECEIVER_FLAGS } from '../../flags.ts';
+import { hintLine } from '../../output/hint.ts';
 
 export const definition = defineCommand({
   description:
-    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
+    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon, `run --once` and `backup` report problems to these receivers (docs/messages.md).\nA receiver must have a certificate that this host trusts. For a private CA, set the environment variable NODE_EXTRA_CA_CERTS to its PEM file.',
   exitCodes: { 1: 'a receiver did not accept the notification, or the running service lacks its credential' },
   examples: [['etcd-warden notify test', 'after changing a receiver']],
   choices: ['test'],
+  shows: RECEIVER_FLAGS,
   async run({ loaded: { config }, context }) {
     const { receivers } = config.notify;
     if (receivers.length === 0) throw usageError('no notification receiver is configured', 'set an option such as notify.webhookUrlFile');
@@ -37,7 +40,10 @@ export const definition = defineCommand({
     return {
       exitCode: sent.every(({ outcome }) => outcome === 'sent') ? 0 : 1,
       json: { sent },
-      text: sent.map(({ receiver, error }) => `${receiver}: ${error === undefined ? 'sent' : `FAILED: ${error.message}`}`),
+      text: sent.map(({ receiver, error }) => [
+        `${receiver}: ${error === undefined ? 'sent' : `FAILED: ${error.message}`}`,
+        error?.hint !== undefined && hintLine(error.hint),
+      ]),
     };
   },
 });

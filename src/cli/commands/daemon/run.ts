@@ -1,8 +1,22 @@
 import { asError, usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
 import { defineCommand } from '../../command.ts';
-import { RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
+import { RECEIVER_FLAGS, RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
 import { ONCE_FLAGS } from '../../once/flags.ts';
+
+/** What the daemon does to etcd by default, and how to limit it. */
+const MAINTENANCE_FLAGS = [
+  'maintenance',
+  'maintenance-window',
+  'maintenance-window-length',
+  'compaction',
+  'keep-history',
+  'emergency-keep',
+  'max-freeze',
+  'allow-single-member',
+  'quota',
+  'metrics-url',
+];
 
 export const definition = defineCommand({
   description:
@@ -21,7 +35,17 @@ export const definition = defineCommand({
     [`etcd-warden run --once --to /srv/backups ${RECOMMENDED_FLAGS}`, 'from a timer or a CronJob'],
   ],
   options: ONCE_FLAGS,
-  shows: ['to', ...RETENTION_FLAGS, 'schedule', 'changes-keep', 'recipients', 'http-listen', 'log-level'],
+  shows: [
+    'to',
+    ...RETENTION_FLAGS,
+    'schedule',
+    'changes-keep',
+    'recipients',
+    ...MAINTENANCE_FLAGS,
+    ...RECEIVER_FLAGS,
+    'http-listen',
+    'log-level',
+  ],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   connects: () => true,

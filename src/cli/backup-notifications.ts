@@ -1,0 +1,30 @@
+/** Reports the outcome of `backup` to the receivers, because a timer has nobody who reads its output. */
+import { backupShortcomingsOf, pruneShortcomingsOf } from '../backup/shortcomings.ts';
+import type { BackupAndPruning } from '../backup/without-daemon.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import { notify, senderOf } from '../daemon/once/notifications.ts';
+import { explained } from '../errors.ts';
+import type { Condition } from '../notify/types.ts';
+import type { Invocation } from './command.ts';
+import { printNote } from './output/terminal.ts';
+
+export async function notifyAboutBackup(cluster: ClusterConfig, outcome: BackupAndPruning | Error, invocation: Invocation): Promise<void> {
+  const { context, output, inPod = false } = invocation;
+  const conditions = conditionsOf(cluster.name, outcome);
+  const ttlMs = outcome instanceof Error ? cluster.backup.maxAgeMs : outcome.maxAgeMs;
+  // With the record of `run --once`, a backup would report the end of problems that it does not see.
+  const sender = `${senderOf(inPod)}/backup`;
+  const undelivered = await notify({ cluster, conditions, sender, ttlMs }, context);
+  for (const error of undelivered) printNote(output, `a notification was not sent: ${explained(error)}`, 'warning');
+}
+
+function conditionsOf(cluster: string, outcome: BackupAndPruning | Error): Condition[] {
+  const failure = (code: string, messages: readonly string[]): Condition[] =>
+    messages.length === 0 ? [] : [{ cluster, code, severity: 'warning', text: messages.join('; ') }];
+  if (outcome instanceof Error) return failure('backup-failed', [explained(outcome)]);
+  const { result, prune } = outcome;
+  return [
+    ...failure('backup-failed', backupShortcomingsOf(result)),
+    ...failure('retention-failed', prune === undefined ? [] : pruneShortcomingsOf(prune)),
+  ];
+}
