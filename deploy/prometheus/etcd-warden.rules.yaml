@@ -378,7 +378,7 @@ groups:
           description: Clients have to wait for these responses. This alert requires etcd to run with `--metrics=extensive`.
           runbook: docs/alerts.md#etcdslowrequests
       - alert: EtcdQuotaNear
-        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} > 0.95
+        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} > 0.95 unless (etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} <= 0.95 and etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} < 0.99 and on (job) count by (job) (up{job=~".*etcd.*",job!~".*warden.*"}) <= 2)
         for: 10m
         labels:
           severity: critical

@@ -10,8 +10,10 @@ import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { clusterOf } from '../store/stores.ts';
 import { diskReader } from './observe/disks.ts';
 import { openObserver } from './observe/observer.ts';
+import { needsHistorySize } from './planner/free-pages.ts';
 import { growthSinceLastRun } from './planner/quota/growth.ts';
 import { needsLiveCount } from './planner/quota/pressure.ts';
+import { withRecordSizes } from './planner/record-size.ts';
 import type { ClusterState, Growth } from './planner/types.ts';
 import { openRecord, type MaintenanceRecordStore } from './record/maintenance-record.ts';
 import { recentGrowthOf } from './recent-growth.ts';
@@ -48,7 +50,7 @@ export async function withResources<T>(
   work: (resources: RoundResources) => Promise<T>,
 ): Promise<T> {
   const { config, logger, signal, now } = context;
-  const { elected } = request;
+  const { elected, fileBytesPerSecond } = request;
   const { kind } = request.work;
   const storeTimeoutMs = kind === 'trim' ? TRIM_STORE_TIMEOUT_MS : undefined;
   const cluster = clusterOf(config, request.cluster);
@@ -85,12 +87,11 @@ export async function withResources<T>(
       const { state, notes } = await observer.probe(inner);
       const recentGrowth = recentGrowthOf(samples, state);
       const isCounted = request.countsLiveData === true || needsLiveCount({ ...state, growth: state.growth ?? recentGrowth });
-      if (isCounted) live ??= countLiveData(access, state, kind === 'trim', inner);
+      const mayKeepFreePages = kind === 'routine' && needsHistorySize(state, cluster.maintenance);
+      if (isCounted || mayKeepFreePages) live ??= countLiveData(access, state, kind === 'trim', inner);
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
-      return {
-        notes: [...notes, ...stored.notes],
-        state: { ...state, recentGrowth, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
-      };
+      const details = { recentGrowth, fileBytesPerSecond, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live };
+      return { notes: [...notes, ...stored.notes], state: withRecordSizes({ ...state, ...details }) };
     };
     try {
       resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };

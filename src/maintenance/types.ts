@@ -15,6 +15,8 @@ export interface MaintainRequest {
   readonly growth?: Growth | undefined;
   /** Counts the live keys even far from the quota. */
   readonly countsLiveData?: boolean;
+  /** How fast the daemon has seen a file grow although it has free pages. */
+  readonly fileBytesPerSecond?: number | undefined;
 }
 
 export interface Observation {

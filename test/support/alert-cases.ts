@@ -27,6 +27,17 @@ function gauge(name: string, labels: string, bad: number, good: number): AlertCa
   return { fires: { [series]: `${bad}${LONG}` }, quiet: { [series]: `${good}${LONG}` } };
 }
 
+/** A cluster whose first member has these percentages of its quota. */
+function databases(job: string, members: number, file: number, inUse: number): Series {
+  const labelsOf = (number: number): string => `{job="${job}",instance="m${number}:2381"}`;
+  return {
+    ...Object.fromEntries(Array.from({ length: members }, (_, index) => [`up${labelsOf(index + 1)}`, `1${LONG}`])),
+    [`etcd_mvcc_db_total_size_in_bytes${labelsOf(1)}`]: `${file}${LONG}`,
+    [`etcd_mvcc_db_total_size_in_use_in_bytes${labelsOf(1)}`]: `${inUse}${LONG}`,
+    [`etcd_server_quota_backend_bytes${labelsOf(1)}`]: `100${LONG}`,
+  };
+}
+
 /** A histogram with one call per second, each taking up to the bound. */
 function slow(histogram: string, labels: string, bound: string, quick: string): AlertCase {
   const buckets = (le: string): Series =>
@@ -198,8 +209,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   },
   EtcdSlowRequests: slow('grpc_server_handling_seconds', `${E},grpc_type="unary",grpc_method="Range"`, '2.5', '0.005'),
   EtcdQuotaNear: {
-    fires: { [`etcd_mvcc_db_total_size_in_bytes{${E}}`]: `96${LONG}`, [`etcd_server_quota_backend_bytes{${E}}`]: `100${LONG}` },
-    quiet: { [`etcd_mvcc_db_total_size_in_bytes{${E}}`]: `90${LONG}`, [`etcd_server_quota_backend_bytes{${E}}`]: `100${LONG}` },
+    fires: databases('etcd', 3, 96, 70),
+    quiet: { ...databases('etcd', 3, 90, 90), ...databases('single-etcd', 1, 97, 70) },
   },
   EtcdBadRelease: {
     fires: { [`etcd_server_version{${E},server_version="3.5.2"}`]: `1${LONG}` },

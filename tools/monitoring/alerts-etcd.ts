@@ -1,4 +1,5 @@
 /** Defines the alerts on etcd's own metrics. */
+import { MAX_KEPT_FILE_SHARE } from '../../src/maintenance/planner/free-pages.ts';
 import { HEALTH_THRESHOLDS } from '../../src/telemetry/thresholds.ts';
 import type { AlertGroup } from './types.ts';
 
@@ -12,6 +13,14 @@ export const BAD_RELEASES = '3[.]4[.][0-3]|3[.]5[.][0-5]';
 function p99(histogram: string, labels = JOB, by = 'job, instance'): string {
   return `histogram_quantile(0.99, sum by (${by}, le) (rate(${histogram}_bucket{${labels}}[5m])))`;
 }
+
+function quotaShare(bytes: string): string {
+  return `${bytes}{${JOB}} / on (job, instance) etcd_server_quota_backend_bytes{${JOB}}`;
+}
+
+const FILE_SHARE = quotaShare('etcd_mvcc_db_total_size_in_bytes');
+/** With one or two voters, maintenance leaves the free pages of a file to new history. */
+const KEEPS_FREE_PAGES = `${quotaShare('etcd_mvcc_db_total_size_in_use_in_bytes')} <= 0.95 and ${FILE_SHARE} < ${MAX_KEPT_FILE_SHARE} and on (job) count by (job) (up{${JOB}}) <= 2`;
 
 const QUORUM = 'etcd_warden_etcd_quorum';
 /** A daemon probes its clusters every minute while its scheduler runs. A standby that is cut off does not count against a quorum. */
@@ -140,11 +149,12 @@ export const ETCD_ALERTS: AlertGroup = {
     {
       name: 'EtcdQuotaNear',
       finding: 'quota-near',
-      expr: `etcd_mvcc_db_total_size_in_bytes{${JOB}} / on (job, instance) etcd_server_quota_backend_bytes{${JOB}} > 0.95`,
+      expr: `${FILE_SHARE} > 0.95 unless (${KEEPS_FREE_PAGES})`,
       after: '10m',
       severity: 'critical',
       summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota',
-      check: '`etcd-warden status` shows the next maintenance step and what it is waiting for.',
+      check:
+        '`etcd-warden status` shows the next maintenance step and what it is waiting for. With [one or two members](maintenance.md#one-or-two-members), the alert goes by the bytes in use until the file reaches 99 %.',
     },
     {
       name: 'EtcdBadRelease',

@@ -124,7 +124,7 @@ export const MAINTENANCE_OPTIONS = [
     format: 'boolean',
     default: false,
     givesWay: true,
-    doc: 'Let the daemon defragment clusters with one or two voters, although this blocks the whole cluster. Unless you set `false` explicitly, it does so anyway under NOSPACE, and near the quota if the pause is short enough for the leases of the clients.',
+    doc: 'Let the daemon defragment clusters with one or two voters, although this blocks the whole cluster. Unless you set `false` explicitly, it does so anyway under NOSPACE, and near the quota if the file would stay smaller and the pause is short enough for the leases of the clients.',
     flag: 'allow-single-member',
   },
   {

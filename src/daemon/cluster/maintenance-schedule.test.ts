@@ -93,6 +93,16 @@ describe('a maintenance round starts', () => {
     expect(jobs.started).toHaveLength(2);
   });
 
+  test('again when a file that has crossed its threshold is about to reach the quota', async () => {
+    const { it, tick, jobs, end } = maintenance({ schedule: OFF });
+    it.onSignals(FULL);
+    await tick();
+    await end();
+    it.onSignals({ ...FULL, outOfRoom: { fileBytesPerSecond: 1e6 } });
+    await tick();
+    expect(jobs.started[1]?.job.request).toMatchObject({ fileBytesPerSecond: 1e6 });
+  });
+
   test('only after the previous round has finished', async () => {
     const { pass, count, end } = maintenance();
     await pass(35);

@@ -226,11 +226,12 @@ export class MaintenanceSchedule {
     this.#retryMs = Infinity;
     if (signals !== undefined) this.#handled = reasonsIn(signals);
     logger[cause === 'schedule' ? 'debug' : 'info']({ cause, crossed: signals?.crossed ?? [] }, 'maintenance started');
-    const request = { cluster: this.#config.name, work: { kind: 'routine' }, elected } as const;
+    const request = { cluster: this.#config.name, work: { kind: 'routine' }, elected, ...signals?.outOfRoom } as const;
     const onStep = (step: string): void => {
       if (step === 'move-leader') this.#leaderMovedMs = clock.monotonicMs();
     };
-    const submitted = queue.submit({ kind: 'maintain', request }, { urgent: signals?.noSpace === true, onStep });
+    const urgent = signals?.noSpace === true || signals?.outOfRoom !== undefined;
+    const submitted = queue.submit({ kind: 'maintain', request }, { urgent, onStep });
     const done = submitted.done
       .then((round) => {
         if (round instanceof WardenError) this.#handleError(round);
@@ -330,8 +331,8 @@ export class MaintenanceSchedule {
 }
 
 /** Includes the reachable members, because the return of a member may make maintenance possible. */
-function reasonsIn({ noSpace, crossed, reachable }: ClusterSignals): ReadonlySet<string> {
-  const reasons = [...(noSpace ? ['no-space'] : []), ...crossed];
+function reasonsIn({ noSpace, crossed, outOfRoom, reachable }: ClusterSignals): ReadonlySet<string> {
+  const reasons = [...(noSpace ? ['no-space'] : []), ...(outOfRoom ? ['out-of-room'] : []), ...crossed];
   return new Set(reasons.length === 0 ? [] : [...reasons, ...reachable.map((member) => `up ${member}`)]);
 }
 

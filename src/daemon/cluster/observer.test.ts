@@ -113,6 +113,17 @@ describe('the cluster observer', () => {
     ]);
   });
 
+  test('reports a single member whose file is about to reach the quota although it has free pages', async () => {
+    let grown = 0;
+    const sizes = () => ({ dbSize: 900 * MIB + grown, dbSizeInUse: 600 * MIB + grown });
+    const { look: probe, signals, clock } = createObserver(async () => Promise.resolve(view(member(1, sizes()))));
+    for (grown of [0, 5 * MIB, 25 * MIB]) {
+      await probe();
+      await clock.advance(10_000);
+    }
+    expect(signals.map(({ outOfRoom }) => outOfRoom)).toEqual([undefined, undefined, { fileBytesPerSecond: 2 * MIB }]);
+  });
+
   test('reports a lost quorum once an election would have finished', async () => {
     let quorum = true;
     const { look: probe, signals, clock } = createObserver(async () => Promise.resolve({ ...view(member(1)), quorum }));

@@ -8,6 +8,8 @@ import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts'
 import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
+import { FileGrowthTracker } from '../../maintenance/planner/file-growth.ts';
+import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
 import { forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';
@@ -35,6 +37,8 @@ export interface ClusterSignals {
   readonly corrupt: boolean;
   /** The crossed thresholds, as stable keys such as `near-quota m1`. */
   readonly crossed: readonly string[];
+  /** With one or two voters: a file is about to reach its quota although it has free pages, and grows at this rate. */
+  readonly outOfRoom?: { readonly fileBytesPerSecond: number };
   /** The IDs of the members that respond. */
   readonly reachable: readonly string[];
   /** There has been no quorum for longer than an election takes. */
@@ -83,6 +87,7 @@ const SAMPLE_INTERVAL_MS = 10 * 60_000;
 export class Observer {
   readonly #context: ObserverContext;
   readonly #quotas: QuotaCache;
+  readonly #fileGrowth = new FileGrowthTracker();
   #config: ClusterConfig;
   #probing: Promise<void> | undefined;
   #rerunRequested = false;
@@ -170,6 +175,8 @@ export class Observer {
       quotaBytes: quota.bytes,
     }));
     const crossings = crossedThresholds(sizes, alarms, config.maintenance);
+    this.#fileGrowth.observe(sizes, probedMs);
+    const outOfRoom = this.#outOfRoomOf(view, members);
     this.#observation = { view, members, alarms, crossings };
     recordQuota(metrics, config.name, members);
     await this.#sample(view, members);
@@ -177,11 +184,20 @@ export class Observer {
       noSpace: alarms.some(({ type }) => type === 'NOSPACE'),
       corrupt: alarms.some(({ type }) => type === 'CORRUPT'),
       crossed: crossings.flatMap(({ what, member }) => (member === undefined ? [] : [`${what} ${member}`])),
+      ...(outOfRoom && { outOfRoom }),
       reachable: sizes.map(({ id }) => id),
       noQuorum,
     };
     onSignals(this.#signals);
     onView(view);
+  }
+
+  #outOfRoomOf(view: ClusterView, members: readonly MemberWithQuota[]): ClusterSignals['outOfRoom'] {
+    if (!pausesWholeCluster(view.members.map(({ learner }) => ({ voter: !learner })))) return undefined;
+    const fileBytesPerSecond = this.#fileGrowth.bytesPerSecond;
+    const voters = members.filter(({ status }) => status.role !== 'learner');
+    const isUrgent = voters.some(({ status, quota }) => isOutOfRoom({ ...status, quota }, fileBytesPerSecond, this.#config.maintenance));
+    return isUrgent ? { fileBytesPerSecond } : undefined;
   }
 
   async #observe(): Promise<ClusterView | undefined> {

@@ -122,7 +122,7 @@ export class JobQueue {
   }
 
   /**
-   * @param options.urgent the cluster accepts no writes: start before a waiting backup, even if the lane is full
+   * @param options.urgent the cluster rejects writes, or is about to: start before a waiting backup, even if the lane is full
    * @param options.onStep called when the job starts a new step
    * @param options.onProgress called for each progress event
    */

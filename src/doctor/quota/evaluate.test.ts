@@ -248,3 +248,15 @@ describe('a bloated learner', () => {
     expect(evaluateQuota(withLearner(1900, 1700, false)).map(({ subject }) => subject)).toEqual(['m1', 'm4']);
   });
 });
+
+test.each([
+  ['goes by the bytes in use if maintenance leaves its free pages to history', 1990, 1400, true, false],
+  ['goes by the file if nothing maintains it', 1990, 1400, false, true],
+  ['goes by the file from 99 % on', 2040, 1400, true, true],
+  ['is reported if history fills it', 1990, 1980, true, true],
+])('the quota of a single member %s', (_, dbSize, dbSizeInUse, maintained, isNear) => {
+  const given = facts(dbSize, dbSizeInUse, { maintained });
+  const live = { keys: 1000, bytes: 100 * MIB, storedBytes: 100 * MIB, whole: true };
+  const state = { ...given.state, members: given.state.members.slice(0, 1), live };
+  expect(codes({ ...given, state }).includes('quota-near')).toBe(isNear);
+});

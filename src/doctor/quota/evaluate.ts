@@ -1,5 +1,6 @@
 /** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import { keepsFreePages } from '../../maintenance/planner/free-pages.ts';
 import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
 import { largestText } from '../../maintenance/planner/live-data.ts';
 import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
@@ -81,7 +82,9 @@ function space(members: readonly MemberState[], facts: QuotaFacts): QuotaFinding
 function dangerOf(member: MemberState, facts: QuotaFacts): FindingCode | undefined {
   const { state, forecast, policy, maintained } = facts;
   const share = shareOf(member);
-  if (share > LIMITS.near) return 'quota-near';
+  const goesByBytesInUse = maintained && keepsFreePages(member, state, policy);
+  const usedShare = goesByBytesInUse ? shareOf({ ...member, dbSize: member.dbSizeInUse }) : share;
+  if (usedShare > LIMITS.near) return 'quota-near';
   const leftMs = (forecast?.reachedMs ?? Infinity) - state.nowMs;
   if (leftMs < LIMITS.soonMs) return 'quota-soon';
   if (share > LIMITS.full && isFullOfData(member, facts)) return 'full-of-data';

@@ -197,6 +197,7 @@ function stateOf(
     gauges: readings.length === 0 ? undefined : gaugesOf(readings),
     gaugesError: status && gaugesError,
     compacting,
+    keys: readings.at(-1)?.keys,
     rate: rateOf(past, id),
   };
 }

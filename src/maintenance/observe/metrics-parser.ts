@@ -28,6 +28,8 @@ const SERIES_FIELDS = [
   ['etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count', 'compactionsBegun'],
   ['etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count', 'compactionsEnded'],
   ['etcd_debugging_mvcc_compact_revision', 'compactRevision'],
+  // Includes deleted keys until they are compacted.
+  ['etcd_debugging_mvcc_keys_total', 'keys'],
   // Running calls, by method.
   ['Snapshot', 'snapshotCalls'],
   // Includes calls that are queued behind another defragmentation.

@@ -16,7 +16,7 @@ import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
-import { pausesWholeCluster } from '../planner/gates-single-member.ts';
+import { pausesWholeCluster } from '../planner/free-pages.ts';
 import { isLimitedByQuota, needsLiveCount } from '../planner/quota/pressure.ts';
 import { readAutoCompaction } from './auto-compaction.ts';
 import { fetchLeases } from './leases.ts';
@@ -139,7 +139,7 @@ export function openObserver(options: ObserverOptions): Observer {
     if (mayCompact && state.kubernetes === false) autoCompaction ??= readAutoCompaction(access, view, signal).catch(() => undefined);
 
     const voters = state.members.filter(({ voter }) => voter);
-    const mayPauseCluster = pausesWholeCluster({ voters }) && voters.some((member) => isNearQuota(sizesOf(member), maintenance));
+    const mayPauseCluster = pausesWholeCluster(voters) && voters.some((member) => isNearQuota(sizesOf(member), maintenance));
     const leases = mayPauseCluster ? await fetchLeases(access, keyPrefix, state, signal) : undefined;
     return { ...state, leases, autoCompaction: await autoCompaction };
   }

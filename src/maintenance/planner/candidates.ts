@@ -19,7 +19,7 @@ import {
 } from './thresholds.ts';
 import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
-import { pausesWholeCluster } from './gates-single-member.ts';
+import { cannotWait, keepsFreePages, pausesWholeCluster } from './free-pages.ts';
 import { isCutShort } from './quota/pressure.ts';
 import { diskSpace } from './gates-disk.ts';
 
@@ -70,10 +70,21 @@ function needOf(member: MemberState, reason: Reason, view: View): string | Check
 function whyNotWorthPause(member: MemberState, view: View): string | undefined {
   const { policy, state } = view;
   const sizes = sizesOf(member);
-  if (pausesWholeCluster(view) && !policy.allowSingleMember && !isNearQuota(sizes, policy))
-    return 'it is far from its quota, and defragmentation would pause the whole cluster (maintenance.allowSingleMember)';
+  if (cannotWait(member, state, policy)) return undefined;
+  if (pausesWholeCluster(view.members) && !policy.allowSingleMember) {
+    const objection = whyClusterNeedsNoPause(member, view);
+    return objection && `${objection}, and defragmentation would pause the whole cluster (maintenance.allowSingleMember)`;
+  }
   const willRefill = isCutShort(state) && !isFragmented(sizes, policy);
   return willRefill && quotaShareOf(sizes) <= ALMOST_FULL ? 'new history will reuse its free pages' : undefined;
+}
+
+function whyClusterNeedsNoPause(member: MemberState, { policy, state, up }: View): string | undefined {
+  if (!isNearQuota(sizesOf(member), policy)) return 'it is far from its quota';
+  if (keepsFreePages(member, state, policy)) return `new history will reuse its ${formatBytes(freeBytes(member))} of free pages`;
+  // The limits of the pause are lifted only for the member that cannot wait.
+  const urgent = up.find((other) => cannotWait(other, state, policy));
+  return urgent && `${urgent.name} is more urgent`;
 }
 
 function needByThresholds(member: MemberState, { policy, state }: View): string | Check {
@@ -86,6 +97,7 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
     : `${name} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
   if (!near && !isFragmented(sizes, policy)) return refused('not-needed', `${text}: no threshold is crossed`, { member: name });
   if (isAboutToRaiseNoSpace(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
+  if (cannotWait(member, state, policy)) return `${text}: its file is about to reach the quota`;
   if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refused('nothing-to-gain', message, {
@@ -135,7 +147,7 @@ function hasTrialFailed(view: View): boolean {
 
 function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
   const forbidden = [...forbiddenFor(member, view), diskSpace(member, view)];
-  if (reason === 'recovery' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
+  if (reason === 'recovery' || cannotWait(member, view.state, view.policy)) return [...forbidden, ...snapshotStream(member)];
   const skipsCooldown = reason === 'requested' || isRelievedByDefrag(sizesOf(member), view.policy);
   return [...forbidden, ...(skipsCooldown ? [] : cooldown(member, view)), ...longPause(member, view), ...outsideWindow(member, view)];
 }

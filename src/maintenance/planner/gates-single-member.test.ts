@@ -11,10 +11,23 @@ const nearQuota = (changes: Partial<ClusterState>, policy = POLICY) =>
   plan(clusterOf(1, { each: () => ({ dbSize: 1900 * MIB, dbSizeInUse: 1000 * MIB }), ...changes }), policy, ROUTINE);
 const NO_LEASES = { leases: { shortestTtlMs: undefined } };
 
-test('near its quota, a single member is defragmented if the pause is at most a third of the shortest lease', () => {
+test('near its quota, a single member is defragmented if twice its measured pause fits into a third of the shortest lease', () => {
   expect(actionText(nearQuota(NO_LEASES))).toBe('defrag 1a leading');
-  expect(actionText(nearQuota({ leases: { shortestTtlMs: 16_000 } }))).toBe('defrag 1a leading');
-  expect(nearQuota({ leases: { shortestTtlMs: 15_000 } }).refusals[0]?.message).toMatch(/too long for a client's lease of 15s/);
+  expect(actionText(nearQuota({ leases: { shortestTtlMs: 32_000 } }))).toBe('defrag 1a leading');
+  // These are Patroni's defaults.
+  expect(nearQuota({ leases: { shortestTtlMs: 30_000 } }).refusals[0]?.message).toMatch(
+    /for about 5.3s \(up to 1\ds on a busy host\), and the limit for a client's lease of 30s is 10s/,
+  );
+});
+
+test.each([
+  [140, true, 'defrag 1a leading'],
+  [300, true, undefined],
+  [140, false, undefined],
+  [40, false, 'defrag 1a leading'],
+])("under Kubernetes, the pause must end within kube-vip's 3 s: %i MiB in use, measured: %s", (inUse, learned, action) => {
+  const each = () => ({ dbSize: 1700 * MIB, dbSizeInUse: inUse * MIB, rate: { bytesPerSecond: 200e6, learned } });
+  expect(actionText(plan(clusterOf(1, { each, kubernetes: true, ...NO_LEASES }), POLICY, ROUTINE))).toBe(action);
 });
 
 test('unreadable leases, Kubernetes and an explicit allowSingleMember: false refuse that pause', () => {

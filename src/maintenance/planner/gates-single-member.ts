@@ -2,22 +2,26 @@
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, refused, type Check } from './check.ts';
-import { predictedPauseMs } from './defrag-rate.ts';
-import { isAboutToRaiseNoSpace, isNearQuota, sizesOf } from './thresholds.ts';
+import { predictedPauseMs, worstPauseMs } from './defrag-rate.ts';
+import { cannotWait } from './free-pages.ts';
+import { isNearQuota, sizesOf } from './thresholds.ts';
 import { isConfirmed, type View } from './view.ts';
 
-/** etcd's client renews a lease after a third of its TTL. A pause of another third may take twice as long as predicted. */
+/** Patroni demotes its primary after `retry_timeout`, which by default is a third of its lease. */
 const LEASE_SHARE = 1 / 3;
-/** Kubernetes controllers exit if they cannot renew their Lease object for 10 seconds. Those are not etcd leases. */
-const KUBERNETES_PAUSE_MS = 4_000;
-const UNKNOWN_LEASES_PAUSE_MS = 1_000;
+/** kube-vip before 1.1 gives up its address if it cannot renew its Lease object in this time. That is not an etcd lease. */
+const KUBERNETES_DEADLINE_MS = 3_000;
+/** By default, etcd grants no shorter lease. */
+const UNKNOWN_LEASES_DEADLINE_MS = 2_000;
 
-export function pausesWholeCluster({ voters }: Pick<View, 'voters'>): boolean {
-  return voters.length <= 2;
+/** The time after which a client gives up. */
+interface Deadline {
+  readonly ms: number;
+  readonly what: string;
 }
 
 export function singleMember(view: View): Check {
-  const { voters, policy, recovering, request, up } = view;
+  const { voters, policy, recovering, request, up, state } = view;
   const message = `the cluster has ${plural(voters.length, 'one voter', `${voters.length} voters`)}, so defragmentation pauses the whole cluster`;
   const allow = (why: string): Check => checkOf('single-member', 'overridden', `${message}; ${why}`);
   const refuse = (why: string): Check =>
@@ -32,19 +36,21 @@ export function singleMember(view: View): Check {
 
   const full = up.filter((member) => isNearQuota(sizesOf(member), policy));
   if (request.kind !== 'routine' || full.length === 0) return refuse('');
-  if (full.every((member) => isAboutToRaiseNoSpace(sizesOf(member), policy))) return allow('the next write would raise NOSPACE');
-  const pauseMs = Math.max(...full.map(predictedPauseMs));
-  const exceeded = pauseLimitsOf(view).find(({ ms }) => pauseMs > ms);
-  const pause = formatDurationShort(pauseMs);
-  if (exceeded !== undefined) return refuse(` for about ${pause}, which is too long for ${exceeded.what}`);
-  return allow(`it is near its quota, and about ${pause} is short enough for the leases of its clients`);
+  if (full.some((member) => cannotWait(member, state, policy))) return allow('etcd is about to raise NOSPACE');
+  const predictedMs = Math.max(...full.map(predictedPauseMs));
+  const worstMs = Math.max(...full.map(worstPauseMs));
+  const pause = `about ${formatDurationShort(predictedMs)} (up to ${formatDurationShort(worstMs)} on a busy host)`;
+  const missed = deadlinesOf(view).find(({ ms }) => worstMs > ms);
+  if (missed !== undefined) return refuse(` for ${pause}, and the limit for ${missed.what} is ${formatDurationShort(missed.ms)}`);
+  return allow(`it is near its quota, and ${pause} is short enough for the leases of its clients`);
 }
 
-function pauseLimitsOf({ state: { leases, kubernetes } }: View): readonly { readonly ms: number; readonly what: string }[] {
-  const limits = [];
-  if (leases === undefined) limits.push({ ms: UNKNOWN_LEASES_PAUSE_MS, what: 'leases that could not be read' });
+/** The shortest comes first. */
+function deadlinesOf({ state: { leases, kubernetes } }: View): readonly Deadline[] {
+  const deadlines: Deadline[] = [];
+  if (leases === undefined) deadlines.push({ ms: UNKNOWN_LEASES_DEADLINE_MS, what: 'leases that could not be read' });
   else if (leases.shortestTtlMs !== undefined)
-    limits.push({ ms: LEASE_SHARE * leases.shortestTtlMs, what: `a client's lease of ${formatDurationShort(leases.shortestTtlMs)}` });
-  if (kubernetes !== false) limits.push({ ms: KUBERNETES_PAUSE_MS, what: 'the leader elections of Kubernetes' });
-  return limits;
+    deadlines.push({ ms: LEASE_SHARE * leases.shortestTtlMs, what: `a client's lease of ${formatDurationShort(leases.shortestTtlMs)}` });
+  if (kubernetes !== false) deadlines.push({ ms: KUBERNETES_DEADLINE_MS, what: 'the leader elections of Kubernetes' });
+  return deadlines.sort((a, b) => a.ms - b.ms);
 }

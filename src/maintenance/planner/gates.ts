@@ -10,7 +10,8 @@ import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
 import { degradedGates } from './gates-degraded.ts';
 import { isHealthy, isWithin, type View, whyDegraded } from './view.ts';
-import { pausesWholeCluster, singleMember } from './gates-single-member.ts';
+import { pausesWholeCluster } from './free-pages.ts';
+import { singleMember } from './gates-single-member.ts';
 import { diskFilled } from './gates-disk.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */
@@ -28,7 +29,7 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
     backingOff(view),
     ...taskGates(purpose, view),
     ...healthGates(purpose, view),
-    ...(purpose === 'defrag' ? [pausesWholeCluster(view) ? singleMember(view) : quorumAtRisk(view)] : []),
+    ...(purpose === 'defrag' ? [pausesWholeCluster(view.members) ? singleMember(view) : quorumAtRisk(view)] : []),
     ...degradedGates(purpose, view),
     ...versionGates(purpose, view),
   ];

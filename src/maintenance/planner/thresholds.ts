@@ -12,7 +12,7 @@ export interface Sizes {
 
 type QuotaLimit = Pick<Policy, 'quotaShare'>;
 
-export function sizesOf({ dbSize, dbSizeInUse, quota }: MemberState): Sizes {
+export function sizesOf({ dbSize, dbSizeInUse, quota }: Pick<MemberState, 'dbSize' | 'dbSizeInUse' | 'quota'>): Sizes {
   return { dbSize, dbSizeInUse, quotaBytes: quota.bytes };
 }
 

@@ -74,8 +74,12 @@ export interface MemberState {
   readonly compacting: boolean;
   /** Undefined if the member's disk cannot be seen from this process. */
   readonly disk?: MemberDisk | undefined;
-  /** The defragmentation speed. `learned` is true if it was measured earlier, and false for an estimate. */
-  readonly rate: { readonly bytesPerSecond: number; readonly learned: boolean };
+  /** The number of keys, if the metrics show it. */
+  readonly keys?: number | undefined;
+  /** An estimate of the bytes in use for each version of a key. Undefined if neither keys nor revisions are known. */
+  readonly bytesPerRecord?: number | undefined;
+  /** The defragmentation speed. `learned` is true if it was measured earlier, with records of that size, and false for an estimate. */
+  readonly rate: { readonly bytesPerSecond: number; readonly learned: boolean; readonly bytesPerRecord?: number | undefined };
 }
 
 export interface AlarmState {
@@ -93,6 +97,8 @@ export interface PastDefrag {
   readonly afterBytes: number;
   /** The bytes in use before the defragmentation, which etcd had to copy. */
   readonly inUseBytes: number;
+  /** The estimated size of the copied records. Earlier versions did not store it. */
+  readonly bytesPerRecord?: number | undefined;
   /** The cluster's revisions at that time, as decimal strings. Records written by earlier versions lack them. */
   readonly revision?: string;
   readonly compactRevision?: string;
@@ -217,6 +223,8 @@ export interface ClusterState {
   readonly growth?: Growth | undefined;
   /** The growth since the daemon's last samples. Only warnings depend on it. */
   readonly recentGrowth?: Growth | undefined;
+  /** How fast a file grows although it has free pages. Only the daemon measures that. */
+  readonly fileBytesPerSecond?: number | undefined;
   /** The clients' leases, read only if the whole cluster may have to pause. Without any, `shortestTtlMs` is undefined. */
   readonly leases?: { readonly shortestTtlMs: number | undefined } | undefined;
   /** Oldest first. */

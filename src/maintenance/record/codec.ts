@@ -51,6 +51,7 @@ const readDefrag = record<PastDefrag>({
   beforeBytes: nonNegative,
   afterBytes: nonNegative,
   inUseBytes: nonNegative,
+  bytesPerRecord: optional(rate),
   revision: optional(decimal),
   compactRevision: optional(decimal),
   rates: optional(list(rate, 100)),

@@ -130,6 +130,7 @@ async function runDefragmentation(
       beforeBytes,
       afterBytes,
       inUseBytes: member.dbSizeInUse,
+      bytesPerRecord: member.bytesPerRecord,
       revision: String(revision),
       ...(compactRevision === undefined ? {} : { compactRevision: String(compactRevision) }),
     },

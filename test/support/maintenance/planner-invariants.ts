@@ -81,11 +81,23 @@ function targetOf({ state, action }: Case): MemberState {
   return state.members.find((member) => member.id === id)!;
 }
 
-/** These clusters have no readable leases, so a second is the limit, unless the next write would fail. */
+/** Whether the largest write, or a minute of growth, takes the file to its quota. */
+function isOutOfRoom(testCase: Case): boolean {
+  const { dbSize, quota } = targetOf(testCase);
+  const { state } = testCase;
+  const reserve = votersOf(state).length <= 2 ? 1.5 * 2 ** 20 + 60 * (state.fileBytesPerSecond ?? 0) : 0;
+  return dbSize + reserve >= (quota.bytes ?? Infinity);
+}
+
+/** Whether the clients outlast a pause that is much longer than predicted, or the member cannot wait. */
 function isBriefAndNearQuota(testCase: Case): boolean {
+  const { state, policy, request } = testCase;
   const { dbSize, dbSizeInUse, rate, quota } = targetOf(testCase);
-  const share = dbSize / (quota.bytes ?? Infinity);
-  return testCase.request.kind === 'routine' && (share >= 1 || (share >= testCase.policy.quotaShare && dbSizeInUse <= rate.bytesPerSecond));
+  const leaseMs = state.leases === undefined ? 2_000 : (state.leases.shortestTtlMs ?? Infinity) / 3;
+  const deadlineMs = Math.min(leaseMs, state.kubernetes === false ? Infinity : 3_000);
+  const isBrief = (rate.learned ? 2 : 5) * (dbSizeInUse / rate.bytesPerSecond) * 1000 <= deadlineMs;
+  const isNear = dbSize >= policy.quotaShare * (quota.bytes ?? Infinity);
+  return request.kind === 'routine' && isNear && (isBrief || isOutOfRoom(testCase));
 }
 
 /** Whether automatic maintenance may cut history, because a member has most of its quota in use. */
@@ -158,6 +170,15 @@ const PAUSING: Record<string, Invariant> = {
     const left = voters.filter((member) => member.id !== targetOf(testCase).id && isHealthy(testCase.state, member)).length;
     return left > voters.length / 2 || isDegraded(testCase);
   },
+  'never the whole cluster for free pages that as much history would refill': (testCase) => {
+    const { state, policy, request } = testCase;
+    const { dbSize, dbSizeInUse, quota } = targetOf(testCase);
+    const isDefault = request.kind === 'routine' && !policy.allowSingleMember && policy.compaction !== 'off';
+    if (!isDefault || votersOf(state).length > 2 || hasNoSpaceAlarm(state) || state.live === undefined) return true;
+    const hasRevisions = state.revision - (state.compactRevision ?? 0n) >= 1000n;
+    const refills = hasRevisions && dbSizeInUse - state.live.bytes >= dbSize - dbSizeInUse;
+    return !refills || dbSize > 0.95 * (quota.bytes ?? Infinity) || isOutOfRoom(testCase);
+  },
   'never on a release that damages data': (testCase) => {
     const release = number(targetOf(testCase).version);
     return testCase.policy.allowHazardousVersions || (release >= 3_004_004 && !(release >= 3_005_000 && release < 3_005_006));
@@ -177,9 +198,7 @@ const PAUSING: Record<string, Invariant> = {
     const { state, policy } = testCase;
     const { dbSizeInUse, rate } = targetOf(testCase);
     const isShort = Math.ceil((dbSizeInUse / rate.bytesPerSecond) * 1000) <= policy.maxFreezeMs;
-    const { dbSize, quota } = targetOf(testCase);
-    // The member's next write would raise NOSPACE.
-    const isFull = quota.bytes !== undefined && dbSize >= quota.bytes;
+    const isFull = isOutOfRoom(testCase);
     return isShort || (state.window.configured && state.window.open) || isConfirmed(testCase) || isNoSpaceRecovery(testCase) || isFull;
   },
   'by the daemon while a member is down: only briefly, and if the others have the same revision': (testCase) => {

@@ -258,6 +258,15 @@ groups:
           summary: '{{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota, and defragmentation cannot help'
           description: The database is nearly full, and defragmentation alone will not help. Keys and their history occupy almost the entire file, so only less data or a larger quota frees up space.
           runbook: docs/alerts.md#etcdfulloflivedata
+      - alert: EtcdLiveDataGrows
+        expr: max by (cluster) (etcd_warden_finding{code="live-data-grows"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: Live data is filling the quota of {{ $labels.cluster }}
+          description: Live data is filling the quota. Neither compaction nor defragmentation frees live keys. At the quota, etcd rejects writes.
+          runbook: docs/alerts.md#etcdlivedatagrows
       - alert: EtcdWardenMaintenanceRefused
         expr: max by (cluster, rule) (etcd_warden_maintenance_refused{rule!~"not-needed|nothing-to-gain|done|cooldown|outside-window|kubernetes-compacts|etcd-compacts|compaction-off|no-time-known|keeps-everything|not-armed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1d
@@ -369,7 +378,7 @@ groups:
           description: Clients have to wait for these responses. This alert requires etcd to run with `--metrics=extensive`.
           runbook: docs/alerts.md#etcdslowrequests
       - alert: EtcdQuotaNear
-        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} > 0.95
+        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} > 0.95 unless (etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} <= 0.95 and etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*",job!~".*warden.*"} / on (job, instance) etcd_server_quota_backend_bytes{job=~".*etcd.*",job!~".*warden.*"} < 0.99 and on (job) count by (job) (up{job=~".*etcd.*",job!~".*warden.*"}) <= 2)
         for: 10m
         labels:
           severity: critical
@@ -676,6 +685,15 @@ groups:
           summary: '{{ $labels.cluster }}: the cluster has fewer voters than before its restore'
           description: The cluster has fewer voters than before its restore. It tolerates fewer failures than it was built for.
           runbook: docs/findings.md#fewer-voters
+      - alert: EtcdDoctorHistoryCut
+        expr: max by (cluster) (etcd_warden_finding{code="history-cut"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: the history was compacted early to stay within the quota'
+          description: The history was compacted early to stay within the quota. That keeps etcd writable, but watches that fall behind must restart, and older revisions cannot be read.
+          runbook: docs/findings.md#history-cut
       - alert: EtcdDoctorDefragmentationDue
         expr: max by (cluster) (etcd_warden_finding{code="defragmentation-due"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

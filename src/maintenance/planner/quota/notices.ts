@@ -2,8 +2,9 @@
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { keepText } from '../compaction-target.ts';
 import { compactorOf, isOwnCompaction } from '../compactor.ts';
+import { keepsFreePages } from '../free-pages.ts';
 import { deletionAdviceOf, storedBytesOf } from '../live-data.ts';
-import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../thresholds.ts';
+import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf, wouldFill } from '../thresholds.ts';
 import type { ClusterState, Notice, Policy, QuotaWarning, TopWriter } from '../types.ts';
 import { isWithin, viewOf, type View } from '../view.ts';
 import { inUseText, planCut } from './cut.ts';
@@ -128,6 +129,7 @@ function runsTooRarely(before: ClusterState): Notice | undefined {
 function nearQuota({ up, policy, noSpace, state }: View): Notice | undefined {
   const [member] = up.toSorted((a, b) => quotaShareOf(sizesOf(b)) - quotaShareOf(sizesOf(a)));
   if (member === undefined || noSpace.length > 0 || !isNearQuota(sizesOf(member), policy)) return undefined;
+  if (keepsFreePages(member, state, policy) && !wouldFill(member.dbSizeInUse, sizesOf(member), policy)) return undefined;
   const size = `the database of ${member.name} takes ${shareText(quotaShareOf(sizesOf(member)))} of its quota`;
   const next = state.kubernetes === true ? '; Kubernetes compacts the history' : '';
   return { code: 'near-quota', message: `${size}, and has ${formatBytes(freeBytes(member))} of free pages for new writes${next}` };
