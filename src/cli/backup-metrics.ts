@@ -1,7 +1,7 @@
 /** Writes the metrics file of `backup --metrics-file`. The alerts in deploy/prometheus use these metrics. */
 import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
-import { fillingWarningsOf } from '../backup/inventory/limits.ts';
+import { storeWarningsOf } from '../backup/inventory/limits.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { recordBackup, recordFailure } from '../daemon/cluster/job-metrics.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -41,7 +41,7 @@ export async function writeBackupMetrics(
     recordFailure(metrics, cluster, error, 1 + (previous.find(({ metric }) => metric === FAILURES)?.value ?? 0));
   } else {
     recordBackup(metrics, cluster, result);
-    if (fillingWarningsOf(result).length > 0) metrics.set('etcd_warden_finding', { cluster, code: 'store-filling', verdict: 'warn' }, 1);
+    for (const { code } of storeWarningsOf(result)) metrics.set('etcd_warden_finding', { cluster, code, verdict: 'warn' }, 1);
     const takenAt = (nowMs - result.durationMs) / 1000;
     if (result.outcome === 'complete') metrics.set(SUCCESS, { cluster, store: '' }, takenAt);
     for (const { store, outcome } of result.stores) if (outcome === 'stored') metrics.set(SUCCESS, { cluster, store }, takenAt);

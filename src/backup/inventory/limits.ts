@@ -49,8 +49,13 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
   return limits;
 }
 
+/** Returns the warnings of a backup that need an operator although the run has succeeded. Their codes are findings. */
+export function storeWarningsOf({ warnings }: Pick<Manifest, 'warnings'>): Manifest['warnings'] {
+  return warnings.filter(({ code }) => code === 'store-filling' || code === 'backups-lost');
+}
+
 /** Returns the warnings of a backup that later ones will fail for lack of space. */
-export function fillingWarningsOf({ warnings }: Pick<Manifest, 'warnings'>): string[] {
+function fillingWarningsOf({ warnings }: Pick<Manifest, 'warnings'>): string[] {
   return warnings.filter(({ code }) => code === 'store-filling').map(({ message }) => message);
 }
 

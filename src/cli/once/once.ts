@@ -1,5 +1,5 @@
 /** Selects the clusters for `run --once`, and reports its result. */
-import { fillingWarningsOf } from '../../backup/inventory/limits.ts';
+import { storeWarningsOf } from '../../backup/inventory/limits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { exitCodeOf, hasFailed, type Part } from '../../daemon/once/parts.ts';
@@ -103,7 +103,7 @@ function clusterText({ cluster, parts, backup }: ClusterReport): Text {
     const label = OUTCOME_LABELS[outcome];
     return [part, messages.length === 0 ? label : messages.map((message) => `${label}: ${message}`)];
   });
-  const warnings = backup === undefined || backup instanceof Error ? [] : fillingWarningsOf(backup);
+  const warnings = backup === undefined || backup instanceof Error ? [] : storeWarningsOf(backup).map(({ message }) => message);
   if (warnings.length > 0) rows.push(['warning', warnings]);
   const isIdle = parts.every(({ outcome }) => outcome === 'nothing' || outcome === 'off');
   const success = isIdle ? OUTCOME_LABELS.nothing : OUTCOME_LABELS.done;

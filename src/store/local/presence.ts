@@ -1,7 +1,7 @@
 /**
  * Checks that the directory of a store still holds its backups. An unmounted disk leaves an empty directory, or one
  * with backups from an earlier period when it was unmounted. A backup written there would count as complete, but would
- * disappear when the disk is mounted again.
+ * disappear when the disk is mounted again. An empty directory on the same file system has only lost its backups.
  */
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
@@ -12,6 +12,7 @@ import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { StoreNote } from '../types.ts';
+import { createIdentityReader, type IdentityReader, isSameDisk } from './identity.ts';
 import { walk } from './list.ts';
 import {
   hasEnough,
@@ -27,6 +28,15 @@ import { command } from '../../util/quote.ts';
 
 /** The maximum number of backups that a message lists. */
 const MAX_LISTED_BACKUPS = 5;
+/** The name of the store's own directory in {@link StoreState.identities}. */
+const ROOT = '.';
+
+/** How to examine a directory. Tests replace these. */
+export interface DiskReaders {
+  /** Finds the mount point of the file system that contains a directory. */
+  readonly mountOf?: ((directory: string) => Promise<string>) | undefined;
+  readonly readIdentity?: IdentityReader | undefined;
+}
 
 export interface Presence {
   /** @throws WardenError `store-missing` if the directory that held the backups is missing */
@@ -38,27 +48,31 @@ export interface Presence {
   confirmDisk(root: string, key: string): Promise<void>;
   /** Reports the backups that a mount point hides, and how to read them. */
   covered(root: string): Promise<readonly StoreNote[]>;
+  /** Reports the backups that are gone from an empty directory, until it gets new ones. Call it after `confirm`. */
+  lost(root: string): Promise<readonly StoreNote[]>;
   /** Call these after writing, deleting or listing. `listed` needs all keys with that prefix. */
   added(root: string, key: string): Promise<void>;
   removed(key: string): Promise<void>;
-  listed(prefix: string, keys: readonly string[]): Promise<void>;
+  listed(root: string, prefix: string, keys: readonly string[]): Promise<void>;
 }
 
-/** @param mountOf finds the mount point of the file system that contains a directory */
-export function startPresence(
-  path: string,
-  { stateFile, mountOf = findMountPoint }: { stateFile: StoreStateFile; mountOf?: ((directory: string) => Promise<string>) | undefined },
-): Presence {
+export function startPresence(path: string, stateFile: StoreStateFile, readers: DiskReaders = {}): Presence {
+  const { mountOf = findMountPoint, readIdentity = createIdentityReader(stateFile.stateDir) } = readers;
+
   /** Handles a directory that exists but has none of the known backups. */
   async function evaluateUnknownDirectory(root: string, before: StoreState): Promise<void> {
     const mount = await mountOf(root);
     const found = await findFirstObject(root);
+    if (found === undefined && (await hasRecordedDisks(root, before))) return;
     // Another job has moved the files away. The known keys stay, so that an unmounted disk is still detected.
     if (found === undefined && mount === before.mount && (await hasOwnDirectories(root, before))) return;
     const isMountedOver = isBelow(mount, before.mount);
     const hidden = isMountedOver ? before.manifests.filter(isManifest) : [];
     const covered = hidden.length === 0 ? before.covered : [...before.covered, { mount: before.mount, manifests: hidden }];
-    const now = { ...before, mount, manifests: found === undefined ? before.manifests : newestOf([found]), covered };
+    const manifests = found === undefined ? before.manifests : newestOf([found]);
+    // The recorded identities are those of the directory that was here before.
+    const identities = found === undefined ? {} : await readIdentities(root, before, found);
+    const now = { ...before, mount, manifests, covered, identities };
     if (isMountedOver) await stateFile.write(now);
     if (found === undefined) throw missing('is empty', now);
     // The disk is not mounted, and these backups were written when it was unmounted before.
@@ -67,12 +81,35 @@ export function startPresence(
     if (!isMountedOver) await stateFile.write(now);
   }
 
+  /** Whether every file system that held the known backups is certainly mounted. */
+  async function hasRecordedDisks(root: string, { manifests, disks, identities }: StoreState): Promise<boolean> {
+    const disksInUse = disks.filter((cluster) => manifests.some((key) => clusterOf(key) === cluster));
+    for (const name of [ROOT, ...disksInUse]) {
+      const recorded = identities[name];
+      if (!isSameDisk(recorded, await readIdentity(join(root, name), recorded))) return false;
+    }
+    return true;
+  }
+
+  /** @param key an object that the store has. If it is gone afterwards, the disk may have been unmounted meanwhile. */
+  async function readIdentities(
+    root: string,
+    { disks, identities }: Pick<StoreState, 'disks' | 'identities'>,
+    key: string,
+  ): Promise<StoreState['identities']> {
+    const updated = { ...identities };
+    // The disks of other clusters may be unmounted.
+    for (const name of [ROOT, ...disks.filter((cluster) => cluster === clusterOf(key))]) {
+      const current = await readIdentity(join(root, name), identities[name]);
+      if (current === undefined) delete updated[name];
+      else updated[name] = current;
+    }
+    return (await objectExists(root, key)) ? updated : identities;
+  }
+
   function missing(how: string, { manifests, covered }: Pick<StoreState, 'manifests' | 'covered'>): WardenError {
-    const newest = manifests.at(-1)!;
-    const backups = plural(manifests.length, 'the backup', `${manifests.length} backups, of which the newest is`);
-    const held = isManifest(newest) ? `${backups} ${idOf(newest)}` : newest;
     const below = covered.length === 0 ? '' : '; the mount point hides older backups';
-    return new WardenError('store-missing', `${path} ${how}: it held ${held}${below}`, {
+    return new WardenError('store-missing', `${path} ${how}: it held ${describeContents(manifests)}${below}`, {
       hint: `mount its disk, or restore the directory; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', stateFile.stateDir)}`,
     });
   }
@@ -89,8 +126,7 @@ export function startPresence(
       const before = await stateFile.read();
       if (before === undefined || before.manifests.length === 0) return;
       if (root === undefined) throw missing('is missing', before);
-      // Check the newest first, because it almost always exists.
-      for (const key of before.manifests.toReversed()) if (await objectExists(root, key)) return;
+      if (await hasAnyObject(root, before.manifests)) return;
       await evaluateUnknownDirectory(root, before);
     },
 
@@ -99,7 +135,7 @@ export function startPresence(
       const { manifests = [], disks = [] } = (await stateFile.read()) ?? {};
       const own = manifests.filter((each) => clusterOf(each) === cluster);
       if (own.length === 0 || !disks.includes(cluster) || (await isMountPoint(join(root, cluster)))) return;
-      for (const each of own.toReversed()) if (await objectExists(root, each)) return;
+      if (await hasAnyObject(root, own)) return;
       throw missing(`is missing the disk of ${cluster}`, { manifests: own, covered: [] });
     },
 
@@ -122,17 +158,26 @@ export function startPresence(
       return [{ code: 'covered-backups', message }];
     },
 
+    async lost(root) {
+      const { manifests = [] } = (await stateFile.read()) ?? {};
+      if (manifests.length === 0 || (await hasAnyObject(root, manifests)) || (await findFirstObject(root)) !== undefined) return [];
+      const message = `${path} was emptied: it held ${describeContents(manifests)}; find out what removed its files`;
+      return [{ code: 'backups-lost', message }];
+    },
+
     async added(root, key) {
       if (!isManifest(key) && !isStandaloneObject(key)) return;
-      const { manifests = [], covered = [], disks = [] } = (await stateFile.read()) ?? {};
+      const { manifests = [], covered = [], disks: knownDisks = [], identities = {} } = (await stateFile.read()) ?? {};
       if (isStandaloneObject(key) && hasEnough(manifests)) return;
       const cluster = clusterOf(key);
-      const others = disks.filter((name) => name !== cluster);
+      const others = knownDisks.filter((name) => name !== cluster);
+      const disks = (await isMountPoint(join(root, cluster))) ? [...others, cluster] : others;
       await stateFile.write({
         mount: await mountOf(root),
         manifests: newestOf([...manifests, key]),
         covered,
-        disks: (await isMountPoint(join(root, cluster))) ? [...others, cluster] : others,
+        disks,
+        identities: await readIdentities(root, { disks, identities }, key),
       });
     },
 
@@ -142,15 +187,19 @@ export function startPresence(
         await stateFile.write({ ...before, manifests: before.manifests.filter((each) => each !== key) });
     },
 
-    async listed(prefix, keys) {
+    async listed(root, prefix, keys) {
       const before = await stateFile.read();
       // Only stores that were written to are tracked. A USB stick that was only read may disappear.
       if (before === undefined) return;
       const known = before.manifests.filter((key) => key.startsWith(prefix));
+      const present = known.findLast((key) => keys.includes(key));
       // The disk may have been unmounted during the listing.
-      if (known.length > 0 && !known.some((key) => keys.includes(key))) return;
+      if (known.length > 0 && present === undefined) return;
       const manifests = newestOf([...before.manifests.filter((key) => !key.startsWith(prefix)), ...keys]);
-      if (manifests.join() !== before.manifests.join()) await stateFile.write({ ...before, manifests });
+      // The backups may have been moved to another disk.
+      const identities = present === undefined ? before.identities : await readIdentities(root, before, present);
+      const now = { ...before, manifests, identities };
+      if (JSON.stringify(now) !== JSON.stringify(before)) await stateFile.write(now);
     },
   };
 }
@@ -161,7 +210,7 @@ export function startPresence(
  * @returns the previous state, or undefined if there was none
  */
 export async function acceptStore(path: string, stateFile: StoreStateFile): Promise<StoreState | undefined> {
-  const isPresent = await succeeds(startPresence(path, { stateFile }).confirm(await resolveRoot(path).catch(() => undefined)));
+  const isPresent = await succeeds(startPresence(path, stateFile).confirm(await resolveRoot(path).catch(() => undefined)));
   const before = await stateFile.read();
   if (isPresent || before === undefined || before.covered.length === 0) await stateFile.forget();
   else await stateFile.write({ ...before, manifests: [] });
@@ -186,6 +235,18 @@ async function hasOwnDirectories(root: string, { manifests, disks }: StoreState)
   // A cluster with its own disk has its temporary directory there.
   const temporary = disks.includes(cluster) ? join(cluster, TEMPORARY_DIRECTORY) : TEMPORARY_DIRECTORY;
   return (await objectExists(root, cluster)) && (await objectExists(root, temporary));
+}
+
+function describeContents(manifests: readonly string[]): string {
+  const newest = manifests.at(-1)!;
+  const backups = plural(manifests.length, 'the backup', `${manifests.length} backups, of which the newest is`);
+  return isManifest(newest) ? `${backups} ${idOf(newest)}` : newest;
+}
+
+/** Checks the newest first, because it almost always exists. */
+async function hasAnyObject(root: string, keys: readonly string[]): Promise<boolean> {
+  for (const key of keys.toReversed()) if (await objectExists(root, key)) return true;
+  return false;
 }
 
 async function objectExists(root: string, key: string): Promise<boolean> {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { parseKey } from '../../format/object-keys.ts';
 import { isRecord } from '../../util/values.ts';
 import { compareKeys } from '../keys.ts';
+import type { DiskIdentity } from './identity.ts';
 import { readSmallFile, replaceSmallFile } from './small-file.ts';
 
 const SCHEMA = 1;
@@ -30,6 +31,8 @@ export interface StoreState extends KnownDirectory {
   readonly covered: readonly KnownDirectory[];
   /** The clusters whose directory was the mount point of a separate disk. */
   readonly disks: readonly string[];
+  /** The file systems that held the backups, by directory: `.` for the store, and a cluster name for each of `disks`. */
+  readonly identities: Readonly<Record<string, DiskIdentity>>;
 }
 
 export interface StoreStateFile {
@@ -113,9 +116,21 @@ function decode(value: unknown, path: string): StoreState | undefined {
   if (!isRecord(value) || value['schema'] !== SCHEMA || value['path'] !== path || !Array.isArray(value['covered'])) return undefined;
   const directory = asDirectory(value);
   if (directory === undefined) return undefined;
-  // State files from earlier releases have no `disks` field.
+  // State files from earlier releases have no `disks` or `identities`.
   const disks = Array.isArray(value['disks']) ? value['disks'].filter((name) => typeof name === 'string') : [];
-  return { ...directory, covered: value['covered'].flatMap((each) => asDirectory(each) ?? []), disks };
+  const covered = value['covered'].flatMap((each) => asDirectory(each) ?? []);
+  return { ...directory, covered, disks, identities: asIdentities(value['identities']) };
+}
+
+function asIdentities(value: unknown): StoreState['identities'] {
+  if (!isRecord(value)) return {};
+  return Object.fromEntries(Object.entries(value).filter((entry): entry is [string, DiskIdentity] => isIdentity(entry[1])));
+}
+
+function isIdentity(value: unknown): value is DiskIdentity {
+  if (!isRecord(value)) return false;
+  const { location, marks } = value;
+  return typeof location === 'string' && Array.isArray(marks) && marks.every((mark) => typeof mark === 'string');
 }
 
 function asDirectory(value: unknown): KnownDirectory | undefined {

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   readlinkSync,
   renameSync,
   rmSync,
@@ -24,6 +25,7 @@ import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { createSpool } from '../../archive/spool.ts';
 import type { Store } from '../types.ts';
 import { localError } from './errors.ts';
+import type { IdentityReader } from './identity.ts';
 import { openStoreState } from './store-state.ts';
 import { acceptStore } from './presence.ts';
 import { findMixedOwners } from './owners.ts';
@@ -131,13 +133,23 @@ describe('the root of a local store', () => {
       (id) => `prod/${id}.r41.json`,
     );
     let mounts: Record<string, string>;
-    beforeEach(() => void (mounts = {}));
+    /** The file system at each mount point. The others offer no proof, like NFS. */
+    let fileSystems: Record<string, string>;
+    beforeEach(() => {
+      mounts = {};
+      fileSystems = {};
+    });
+
+    const readIdentity: IdentityReader = async (at) => {
+      const mark = fileSystems[mounts[at] ?? '/'];
+      return { location: at, marks: mark === undefined ? [] : [mark] };
+    };
 
     /** Opens the store as another process would. */
-    const reopen = (): Store =>
+    const reopen = (expireAfterMs?: number): Store =>
       openLocalStore(
-        { type: 'local', name: 'local', path },
-        { stateDir: join(directory, 'state'), mountOf: async (at) => mounts[at] ?? '/' },
+        { type: 'local', name: 'local', path, expireAfterMs },
+        { stateDir: join(directory, 'state'), mountOf: async (at) => mounts[at] ?? '/', readIdentity },
       );
     const write = (key: string): Promise<unknown> => reopen().put(key, Buffer.from('{}'), { signal });
     const listed = async (): Promise<string[]> => {
@@ -169,7 +181,7 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual(KEYS.slice(0, 2));
     });
 
-    test('an empty directory at the same path is refused until an operator accepts it', async () => {
+    test('without a proof of its file system, an empty directory is refused until an operator accepts it', async () => {
       await write(KEYS[0]!);
       renameSync(path, `${path}-away`);
       mkdirSync(join(path, '.tmp'), { recursive: true });
@@ -180,6 +192,89 @@ describe('the root of a local store', () => {
       expect(await accept()).toMatchObject({ manifests: [KEYS[0]] });
       await write(KEYS[1]!);
       expect(await listed()).toEqual([KEYS[1]]);
+    });
+
+    describe('and a file system that can be recognized', () => {
+      beforeEach(() => void (fileSystems['/'] = 'system disk'));
+
+      function recreate(target = path): void {
+        rmSync(target, { recursive: true });
+        mkdirSync(target);
+      }
+      async function remarksOf(opened: Store): Promise<unknown> {
+        await opened.check(0, { signal });
+        return opened.remarks;
+      }
+      const expectRefusal = async (): Promise<void> => {
+        for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'store-missing' });
+      };
+
+      test('another file system at the same mount point is refused, also after the first one was emptied', async () => {
+        await write(KEYS[0]!);
+        recreate();
+        expect(await listed()).toEqual([]);
+        fileSystems['/'] = 'other disk';
+        await expectRefusal();
+      });
+
+      test('a missing directory is refused', async () => {
+        await write(KEYS[0]!);
+        rmSync(path, { recursive: true });
+        await expectRefusal();
+      });
+
+      test('after the backups have moved to a new disk, the empty directory below it is refused', async () => {
+        await write(KEYS[0]!);
+        mounts[path] = path;
+        fileSystems[path] = 'new disk';
+        await listed();
+        delete mounts[path];
+        recreate();
+        await expectRefusal();
+      });
+
+      test("a cluster's own disk must be recognized too", async () => {
+        const own = join(path, 'prod');
+        mounts[own] = own;
+        fileSystems[own] = 'disk of prod';
+        await write(KEYS[0]!);
+        recreate(own);
+        expect(await listed()).toEqual([]);
+        delete mounts[own];
+        await expectRefusal();
+      });
+
+      test('the record of an earlier release is no proof until a listing has completed it', async () => {
+        await write(KEYS[0]!);
+        const file = join(directory, 'state/stores', readdirSync(join(directory, 'state/stores'))[0]!);
+        const earlier = { schema: 1, path, mount: '/', manifests: [KEYS[0]], covered: [], disks: [] };
+        expect(JSON.parse(readFileSync(file, 'utf8'))).toMatchObject(earlier);
+        writeFileSync(file, JSON.stringify(earlier));
+        renameSync(path, `${path}-away`);
+        mkdirSync(path);
+        await expectRefusal();
+        renameSync(`${path}-away`, path);
+        await listed();
+        recreate();
+        expect(await listed()).toEqual([]);
+      });
+
+      test('an emptied directory is used, and its loss is reported until it has a new backup', async () => {
+        await write(KEYS[0]!);
+        await write(KEYS[1]!);
+        recreate();
+        const message = `${path} was emptied: it held 2 backups, of which the newest is 20261122T110000123Z-k3f9qb; find out what removed its files`;
+        expect(await listed()).toEqual([]);
+        expect(await remarksOf(reopen())).toEqual([{ code: 'backups-lost', message }]);
+        await write(KEYS[2]!);
+        expect(await remarksOf(reopen())).toEqual([]);
+      });
+
+      test('a store with expireAfter may be emptied without a report', async () => {
+        await write(KEYS[0]!);
+        recreate();
+        expect(await remarksOf(reopen(0))).toEqual([]);
+      });
     });
 
     test('a directory without recorded state is used as it is', async () => {

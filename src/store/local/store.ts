@@ -19,7 +19,7 @@ import { requireHeadroom } from './headroom.ts';
 import { requireNoStuckProcess } from './stuck-processes.ts';
 import { statObject, walkInBatches } from './list.ts';
 import { openStoreState } from './store-state.ts';
-import { startPresence } from './presence.ts';
+import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { startRoot } from './root.ts';
 import { probeLimitations } from './network-share.ts';
@@ -27,17 +27,15 @@ import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-di
 import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
 
-export interface LocalStoreTools {
+export interface LocalStoreTools extends DiskReaders {
   /** Holds the record of the store's backups: see store-state.ts. */
   readonly stateDir: string;
-  /** Finds the mount point of the file system that contains a directory. Tests replace it. */
-  readonly mountOf?: (directory: string) => Promise<string>;
 }
 
 export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools): Store {
   const path = resolve(config.path);
   const stateFile = tools === undefined ? undefined : openStoreState(tools.stateDir, path);
-  const presence = stateFile === undefined ? undefined : startPresence(path, { stateFile, mountOf: tools?.mountOf });
+  const presence = stateFile === undefined ? undefined : startPresence(path, stateFile, tools);
   const root = startRoot(path, async (at) => presence?.confirm(at));
   let notes: readonly StoreNote[] = [];
   registerDisk(path);
@@ -105,7 +103,9 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           await access(directory, constants.W_OK | constants.X_OK);
           const { limits, warnings } = await probeLimitations(directory, path);
           const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
-          notes = [...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
+          // With `expireAfter`, another job removes the backups by design.
+          const lost = config.expireAfterMs === undefined ? await presence?.lost(at) : undefined;
+          notes = [...(lost ?? []), ...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
           await requireHeadroom(path, 'store', neededBytes);
           const free = await readNearestFreeBytes(directory);
           if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
@@ -183,7 +183,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           for (const { key } of batch) keys.push(key);
           yield batch;
         }
-        if (prefix.endsWith('/') && startAfter === '') await presence?.listed(prefix, keys);
+        if (prefix.endsWith('/') && startAfter === '') await presence?.listed(at, prefix, keys);
       }, signal);
       for await (const batch of batches) for (const info of batch) yield info;
     },

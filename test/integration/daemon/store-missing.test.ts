@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -46,7 +46,8 @@ describe('the directory of a local store is missing', () => {
       await until(async () => (await done('complete')) >= 2 && (await daemon.get('/readyz')).status === 200, daemon.output);
 
       renameSync(of.disk, `${of.disk}-away`);
-      if (how === 'empty') mkdirSync(of.disk);
+      // A link to another directory stands for the mount point: it is not where the backups were.
+      if (how === 'empty') symlinkSync(temporaryDirectory('mount-point'), of.disk);
       // Metrics are up to a second old. Once they show a failure, they include every earlier backup.
       await until(async () => (await done('failed')) > 0 && (await daemon.get('/readyz')).body.includes('store-missing'), daemon.output);
       expect((await daemon.get('/readyz')).status).toBe(503);
@@ -88,6 +89,20 @@ describe('the directory of a local store is missing', () => {
     expect((await backup()).code).toBe(0);
     expect(manifests()).toHaveLength(1);
     expect((await runWarden(['accept-store', '/nowhere', '--state-dir', join(directory, 'state')])).code).toBe(10);
+  });
+
+  test('an emptied directory is not missing: a single run reports the loss once, and stores a backup', async () => {
+    const metrics = join(directory, 'warden.prom');
+    const run = (): ReturnType<typeof runWarden> => runWarden(['run', '--once', '--config', of.configPath, '--metrics-file', metrics]);
+    const { id } = await of.backup();
+    rmSync(of.disk, { recursive: true });
+    mkdirSync(of.disk);
+    const first = await run();
+    expect(first.code, first.stdout).toBe(0);
+    expect(first.stdout).toContain(`${of.disk} was emptied: it held the backup ${id}`);
+    expect(readFileSync(metrics, 'utf8')).toMatch(/^etcd_warden_finding\{.*code="backups-lost".*\} 1$/m);
+    expect(manifests()).toHaveLength(1);
+    expect((await run()).stdout).not.toContain('was emptied');
   });
 
   test.runIf(canMount)('backups that a mount point hides are listed, and the suggested way to reach them works', () => {

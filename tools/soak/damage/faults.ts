@@ -17,8 +17,6 @@ export interface Injected {
   readonly needsVerification?: boolean;
   /** The revisions that the damaged object held. */
   readonly revisions?: readonly bigint[];
-  /** An empty directory looks like an unmounted disk, so the documented rule asks for `accept-store`. */
-  readonly needsOperator?: boolean;
   /** Checks what only this fault requires, after the cluster is protected again. */
   readonly confirm?: () => Promise<void>;
 }
@@ -79,7 +77,7 @@ export function emptyStores(stores: readonly StoreName[]): Fault {
       renameSync(join(roots[store], CLUSTER), removed);
       rmSync(removed, { recursive: true, maxRetries: 5 });
     }
-    return { detail: `empty ${stores.join(' and ')}`, needsOperator: stores.includes('disk') };
+    return { detail: `empty ${stores.join(' and ')}` };
   };
 }
 

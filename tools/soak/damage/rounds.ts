@@ -7,7 +7,6 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RecoveryWindowJson } from '../../../src/changes/recovery-window.ts';
 import type { Random } from '../../../test/support/random.ts';
-import { runInProcess } from '../../../test/support/run-in-process.ts';
 import type { Fault, Injected } from './faults.ts';
 import { fetchStatus, type Status, waitForJob, waitUntil } from './observe.ts';
 import { type Site, STORES } from './site.ts';
@@ -34,7 +33,7 @@ export class Rounds {
   /** Waits for the first backup and the first changes. */
   async start(): Promise<void> {
     await waitForJob(this.#site, 'backup', 0);
-    await this.#requireProtection({});
+    await this.#requireProtection();
   }
 
   /** Injects the faults together, and checks the invariant. @throws at the first violation */
@@ -50,7 +49,7 @@ export class Rounds {
     await waitForJob(site, 'survey', detectedMs);
     await this.#requirePromisesKept(injected.flatMap(({ revisions = [] }) => revisions));
 
-    await this.#requireProtection({ needsOperator: injected.some(({ needsOperator }) => needsOperator) });
+    await this.#requireProtection();
     for (const { confirm } of injected) await confirm?.();
   }
 
@@ -84,15 +83,13 @@ export class Rounds {
   }
 
   /** Protected means that the daemon is ready, no copy is missing, and each store alone restores a new write. */
-  async #requireProtection({ needsOperator }: Pick<Injected, 'needsOperator'>): Promise<void> {
+  async #requireProtection(): Promise<void> {
     const site = this.#site;
     let revision = await this.#write();
     let obstacle: string | undefined;
     await waitUntil(
       async () => {
         const status = await fetchStatus(site);
-        const isDiskMissing = status.stores?.some(({ error }) => error?.code === 'store-missing') === true;
-        if (isDiskMissing && needsOperator === true) await runInProcess(['accept-store', 'disk', '--config', site.daemon.configFile]);
         if (precedesRepair(revision, status)) revision = await this.#write();
         obstacle = obstacleIn(status, revision) ?? (await this.#restoreFromEachStore(revision));
         return obstacle === undefined;
