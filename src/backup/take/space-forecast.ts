@@ -34,11 +34,23 @@ export async function forecastShortage(
   // Pruning runs only after the next backup has been stored.
   const nextBytes = neededBytes(plainBytes, { plain: { bytes: plainBytes }, stored: { bytes: storedBytes } });
   const soonBytes = Math.min(growthBytes, MAX_BACKUPS_AHEAD * storedBytes) + nextBytes;
-  const headroom = await findHeadroom(disk, 'store', soonBytes);
+  const headroom = await findHeadroom(disk, 'forecast', soonBytes);
   const usableBytes = disk.freeBytes - (headroom?.bytes ?? 0);
   if (growthBytes === 0 || soonBytes <= usableBytes) return undefined;
   const limit = headroom === undefined ? '' : `, of which ${describeHeadroom(headroom)}`;
   return `store ${store.name} (${store.location}) will run short of space: ${cause} another ${formatBytes(growthBytes + nextBytes)}, and its disk has ${formatBytes(disk.freeBytes)} free${limit}`;
+}
+
+/**
+ * @param subject begins the warning
+ * @param disk measured before this backup was written
+ * @returns a warning if the backup has taken from the headroom, as it may on the disk of a kubelet
+ */
+export async function describeCrossing(subject: string, disk: MeasuredDisk, { storedBytes }: BackupSize): Promise<string | undefined> {
+  const headroom = await findHeadroom(disk, 'forecast', storedBytes);
+  const leftBytes = Math.max(0, disk.freeBytes - storedBytes);
+  if (headroom === undefined || leftBytes >= headroom.bytes) return undefined;
+  return `${subject} is short of space: this backup leaves ${formatBytes(leftBytes)} free on its disk, but ${describeHeadroom(headroom)}`;
 }
 
 function growthOf(run: SnapshotRun, store: string, storedBytes: number): { readonly growthBytes: number; readonly cause: string } {

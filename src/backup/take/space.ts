@@ -10,12 +10,14 @@ import { blameTemporaryFiles, removeIdleLeftovers } from '../cleanup/leftovers.t
 import { readShortage } from '../cleanup/reserve.ts';
 import { checkSpool, neededBytes } from './spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
-import { type BackupSize, forecastShortage } from './space-forecast.ts';
+import { type BackupSize, describeCrossing, forecastShortage } from './space-forecast.ts';
 
 export class StoreSpace {
   readonly #run: SnapshotRun;
   /** The disks of the directory stores, before this backup. */
   readonly #disks = new Map<Store, MeasuredDisk>();
+  /** Set if no directory store holds the spool. */
+  #spool: { readonly directory: string; readonly disk: MeasuredDisk } | undefined;
   #mayHaveRemovedBackups = false;
 
   constructor(run: SnapshotRun) {
@@ -64,6 +66,8 @@ export class StoreSpace {
 
   /** Like {@link checkSpool}, but removes leftovers before it gives up. */
   async checkSpool(directory: string, bytes: number): Promise<number> {
+    const disk = this.#disks.size === 0 ? await measureDisk(directory) : undefined;
+    this.#spool = disk && { directory, disk };
     try {
       return await checkSpool(directory, bytes);
     } catch (error) {
@@ -77,9 +81,12 @@ export class StoreSpace {
   async warnIfFilling(size: BackupSize): Promise<void> {
     const { destinations, warn } = this.#run;
     for (const [store, disk] of this.#disks) {
-      const shortage = await forecastShortage(this.#run, store, disk, size);
+      const crossing = await describeCrossing(`store ${store.name} (${store.location})`, disk, size);
+      const shortage = crossing ?? (await forecastShortage(this.#run, store, disk, size));
       if (shortage !== undefined) warn('store-filling', shortage);
     }
+    const spoolCrossing = this.#spool && (await describeCrossing(`the spool directory ${this.#spool.directory}`, this.#spool.disk, size));
+    if (spoolCrossing !== undefined) warn('store-filling', spoolCrossing);
     for (const { store, error } of destinations.unavailable) {
       if (isDiskFull(error)) warn('store-filling', `store ${store.name} gets no more backups: ${error.message}`);
     }

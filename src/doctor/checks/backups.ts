@@ -10,7 +10,7 @@ import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import { withHeadroom } from '../../platform/headroom/rule.ts';
+import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import { assessBackups } from '../assessment/backups.ts';
@@ -85,7 +85,9 @@ async function checkBackups(
     stores
       .filter(({ name }) => listed.has(name))
       .map((store) =>
-        withHeadroom(context.config, catalog.cluster, () => testStore(store, settings.buckets.get(store.name), inventory, context)),
+        withNextBackupHeadroom(context.config, catalog.cluster, () =>
+          testStore(store, settings.buckets.get(store.name), inventory, context),
+        ),
       ),
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');

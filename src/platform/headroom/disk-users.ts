@@ -9,7 +9,8 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { listRunningInstances } from '../instances/list.ts';
 import { VOLUME_PATH } from '../sidecar/pod.ts';
 import { isErrno } from '../../util/errno.ts';
-import type { DiskUsers } from './size.ts';
+import { succeeds } from '../../util/waiting.ts';
+import type { DiskUsers, Kubelet } from './size.ts';
 
 const DETECTION_TIMEOUT_MS = 10_000;
 /** These count without a visible process: the chart's mounts, and the usual directory of a member that may be stopped. */
@@ -18,6 +19,9 @@ const KUBELET_DIRECTORY = '/var/lib/kubelet';
 const IMAGE_DIRECTORIES = ['/var/lib/containerd', '/var/lib/containers', '/var/lib/docker', '/var/lib/rancher'];
 /** A pod gets these mounts from the kubelet's directory. */
 const KUBELET_SOURCE = /\/pods\/[^/]+\/(?:etc-hosts$|volumes\/kubernetes\.io~empty-dir\/)/;
+const K3S_DIRECTORIES = ['/var/lib/rancher/k3s', '/var/lib/rancher/rke2'];
+/** A pod gets `/etc/hostname` from the directory of the container runtime. */
+const K3S_SOURCE = /\/(?:k3s|rke2)\/agent\/containerd\//;
 
 /** Never rejects. The size of a database that this user may not read is 0. */
 export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config: Config): Promise<DiskUsers> {
@@ -25,11 +29,19 @@ export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config:
   const dataDirs = await filterByDevice(await listEtcdDirectories(config), device);
   const databaseSizes = await Promise.all(dataDirs.map((dataDir) => readSize(join(dataDir, 'member/snap/db'))));
   const [kubeletPath] = await filterByDevice(await listKubeletPaths(mounts), device);
-  const own = kubeletPath === undefined ? [] : ownDirectoriesBeside(kubeletPath, config, mounts);
-  return {
-    etcd: dataDirs.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) },
-    kubelet: kubeletPath === undefined ? undefined : { freeWithoutUs: freeBytes + (await readTotalSize(own, mounts)) },
-  };
+  const etcd = dataDirs.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) };
+  if (kubeletPath === undefined) return { etcd };
+  const ownBytes = await readTotalSize(ownDirectoriesBeside(kubeletPath, config, mounts), mounts);
+  return { etcd, kubelet: { freeWithoutUs: freeBytes + ownBytes, threshold: await findThreshold(device, mounts) } };
+}
+
+/** Unless the images are known to be on another disk, they count as on this one. */
+async function findThreshold(device: number, mounts: readonly Mount[]): Promise<Kubelet['threshold']> {
+  const isK3sHost = (await Promise.all(K3S_DIRECTORIES.map((path) => succeeds(stat(path))))).includes(true);
+  const isK3sPod = mounts.some(({ source }) => K3S_SOURCE.test(source));
+  if (isK3sHost || isK3sPod) return 'k3s';
+  const imageDevices = (await Promise.all(IMAGE_DIRECTORIES.map(readDevice))).filter((each) => each !== undefined);
+  return imageDevices.length > 0 && !imageDevices.includes(device) ? 'nodefs' : 'imagefs';
 }
 
 /** Includes members of other clusters, which a full disk stops too. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Config } from '../../config/types.ts';
 import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../store/local/headroom.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
-import { type DiskUsers, headroomOf, MAX_SHARE } from './size.ts';
+import { backupHeadroomOf, type DiskUsers, headroomOf, MAX_SHARE } from './size.ts';
 
 export interface ClusterSizes {
   /** The part of the database that is in use, which a defragmentation copies. */
@@ -19,46 +19,61 @@ const LARGE_DATABASE_BYTES = 8 * 2 ** 30;
 
 /** Uses the sizes that the last backup on this host has saved. */
 export function withHeadroom<T>(config: Config, cluster: string, work: () => T): T {
-  const rule = new ClusterRule(config, cluster, undefined);
-  return withHeadroomRule((disk, use, bytes) => rule.find(disk, use, bytes), work);
+  return withRule(new ClusterRule(config, cluster, { isBackup: false }), work);
+}
+
+/** Applies the rule of a backup without taking one, to test whether a store would accept it. */
+export function withNextBackupHeadroom<T>(config: Config, cluster: string, work: () => T): T {
+  return withRule(new ClusterRule(config, cluster, { isBackup: true }), work);
 }
 
 export async function withBackupHeadroom<T>(config: Config, cluster: string, sizes: ClusterSizes, work: () => Promise<T>): Promise<T> {
-  // The state directory is only a cache.
+  // A full or read-only state directory must not stop the backup.
   await replaceSmallFile(sizesPathOf(config, cluster), `${sizes.databaseBytes} ${sizes.spoolBytes}\n`, { synced: false }).catch(
     () => undefined,
   );
-  const rule = new ClusterRule(config, cluster, sizes);
+  return withRule(new ClusterRule(config, cluster, { isBackup: true, sizes }), work);
+}
+
+function withRule<T>(rule: ClusterRule, work: () => T): T {
   return withHeadroomRule((disk, use, bytes) => rule.find(disk, use, bytes), work);
+}
+
+interface Writer {
+  readonly isBackup: boolean;
+  /** By default, the saved sizes. */
+  readonly sizes?: ClusterSizes;
 }
 
 class ClusterRule {
   readonly #config: Config;
   readonly #cluster: string;
-  /** Set during a backup. */
-  readonly #backupSizes: ClusterSizes | undefined;
+  readonly #writer: Writer;
+  /** The most that was free on each disk. A backup that has made room starts from there. */
+  readonly #startFreeBytes = new Map<number, number>();
   readonly #usersByDevice = new Map<number, DiskUsers>();
   #sizes: Promise<ClusterSizes | undefined> | undefined;
   #expiresMs = -Infinity;
 
-  constructor(config: Config, cluster: string, backupSizes: ClusterSizes | undefined) {
+  constructor(config: Config, cluster: string, writer: Writer) {
     this.#config = config;
     this.#cluster = cluster;
-    this.#backupSizes = backupSizes;
+    this.#writer = writer;
   }
 
   async find(disk: MeasuredDisk, use: DiskUse, bytes: number): Promise<Headroom | undefined> {
     this.#forgetOldFacts();
-    const sizes = this.#backupSizes ?? (await (this.#sizes ??= readSizes(this.#config, this.#cluster)));
-    const spoolBytes = use === 'store' ? (sizes?.spoolBytes ?? 0) : 0;
+    this.#startFreeBytes.set(disk.device, Math.max(disk.freeBytes, this.#startFreeBytes.get(disk.device) ?? 0));
+    const sizes = this.#writer.sizes ?? (await (this.#sizes ??= readSizes(this.#config, this.#cluster)));
+    const spoolBytes = use === 'work' ? 0 : (sizes?.spoolBytes ?? 0);
     // The spool of a backup may borrow the room for a defragmentation, which does not run at the same time.
-    const isBackupSpool = use === 'work' && this.#backupSizes !== undefined;
-    const headroom = await this.#findForOthers(disk, bytes + spoolBytes, isBackupSpool ? 0 : sizes?.databaseBytes);
+    const isBackupSpool = use === 'work' && this.#writer.isBackup;
+    const headroom = await this.#findForOthers(disk, use, bytes + spoolBytes, isBackupSpool ? 0 : sizes?.databaseBytes);
     if (headroom === undefined || spoolBytes === 0) return headroom;
     return { bytes: headroom.bytes + spoolBytes, purpose: `${headroom.purpose}, and to spool backups for the other stores` };
   }
 
-  async #findForOthers(disk: MeasuredDisk, bytes: number, databaseBytes: number | undefined): Promise<Headroom | undefined> {
+  async #findForOthers(disk: MeasuredDisk, use: DiskUse, bytes: number, databaseBytes: number | undefined): Promise<Headroom | undefined> {
     const configured = this.#config.diskHeadroom;
     if (configured === 0) return undefined;
     if (configured !== undefined) return { bytes: configured, purpose: 'as diskHeadroom demands' };
@@ -70,7 +85,9 @@ class ClusterRule {
     const { findDiskUsers } = await import('./disk-users.ts');
     const users = this.#usersByDevice.get(disk.device) ?? (await findDiskUsers(disk, this.#config));
     this.#usersByDevice.set(disk.device, users);
-    return headroomOf(disk, { ...users, etcd: users.etcd && { databaseBytes: databaseBytes ?? users.etcd.databaseBytes } });
+    const sized = { ...users, etcd: users.etcd && { databaseBytes: databaseBytes ?? users.etcd.databaseBytes } };
+    if (!this.#writer.isBackup) return headroomOf(disk, sized);
+    return backupHeadroomOf(disk, sized, use, this.#startFreeBytes.get(disk.device) ?? disk.freeBytes);
   }
 
   #forgetOldFacts(): void {

@@ -1,10 +1,20 @@
 import { expect, test } from 'vitest';
-import { type DiskUsers, headroomOf } from './size.ts';
+import type { DiskUse } from '../../store/local/headroom.ts';
+import { backupHeadroomOf, type DiskUsers, headroomOf, type Kubelet } from './size.ts';
 
 const GB = 1e9;
 
 function bytesOf(capacity: number, users: DiskUsers): number | undefined {
   return headroomOf({ device: 1, capacityBytes: capacity * GB, freeBytes: 0 }, users)?.bytes;
+}
+
+function kubelet(freeWithoutUs: number, threshold: Kubelet['threshold'] = 'imagefs'): Kubelet {
+  return { freeWithoutUs: freeWithoutUs * GB, threshold };
+}
+
+/** The disk has 100 GB. */
+function backupBytesOf(users: DiskUsers, use: DiskUse, startFree: number): number | undefined {
+  return backupHeadroomOf({ device: 1, capacityBytes: 100 * GB, freeBytes: 0 }, users, use, startFree * GB)?.bytes;
 }
 
 test('a disk that nobody else needs may be filled', () => {
@@ -25,12 +35,36 @@ test.each([
   [16, 15.5],
   [15, 11],
   [9, 6],
-])("if other data leaves %d percent of a kubelet's disk, backups leave %d", (others, left) => {
-  expect(bytesOf(100, { kubelet: { freeWithoutUs: others * GB } })).toBe(left * GB);
+])("if other data leaves %d percent of a kubelet's disk, copies and drills leave %d", (others, left) => {
+  for (const threshold of ['imagefs', 'k3s'] as const) expect(bytesOf(100, { kubelet: kubelet(others, threshold) })).toBe(left * GB);
 });
 
 test('the larger need decides, and that of etcd remains below every threshold of the kubelet', () => {
   const etcd = { databaseBytes: GB };
-  expect(bytesOf(100, { etcd, kubelet: { freeWithoutUs: 50 * GB } })).toBe(16 * GB);
-  expect(bytesOf(100, { etcd, kubelet: { freeWithoutUs: 4 * GB } })).toBe(GB + 2 ** 30);
+  expect(bytesOf(100, { etcd, kubelet: kubelet(50) })).toBe(16 * GB);
+  expect(bytesOf(100, { etcd, kubelet: kubelet(4) })).toBe(GB + 2 ** 30);
+});
+
+test.each([
+  ['imagefs', 15],
+  ['nodefs', 10],
+  ['k3s', 5],
+] as const)('with the %s threshold, a backup may start only above %d percent, and is warned of it', (threshold, percent) => {
+  const users = { kubelet: kubelet(30, threshold) };
+  expect(backupBytesOf(users, 'store', percent - 0.1)).toBe(percent * GB);
+  expect(backupBytesOf(users, 'store', percent + 0.1)).toBeUndefined();
+  expect(backupBytesOf(users, 'forecast', percent + 0.1)).toBe(percent * GB);
+});
+
+test('a threshold that other data has crossed does not stop a backup', () => {
+  expect(backupBytesOf({ kubelet: kubelet(14) }, 'store', 13)).toBeUndefined();
+  expect(backupBytesOf({ kubelet: kubelet(4, 'k3s') }, 'store', 3)).toBeUndefined();
+});
+
+test('below the threshold, a backup can still be spooled for the other stores', () => {
+  expect(backupBytesOf({ kubelet: kubelet(30) }, 'work', 14)).toBeUndefined();
+});
+
+test.each(['store', 'work'] as const)("a backup that may cross the kubelet's threshold leaves etcd's headroom (%s)", (use) => {
+  expect(backupBytesOf({ etcd: { databaseBytes: GB }, kubelet: kubelet(30) }, use, 16)).toBe(GB + 2 ** 30);
 });

@@ -1,12 +1,18 @@
 /** Decides how much of a disk must stay free for etcd and the kubelet. Pure. */
-import type { Headroom, MeasuredDisk } from '../../store/local/headroom.ts';
+import type { DiskUse, Headroom, MeasuredDisk } from '../../store/local/headroom.ts';
 
 /** Who else needs the disk. */
 export interface DiskUsers {
   /** `databaseBytes` is what a defragmentation writes. */
   readonly etcd?: { readonly databaseBytes: number } | undefined;
-  /** `freeWithoutUs` is the bytes that would be free without our stores and local files. */
-  readonly kubelet?: { readonly freeWithoutUs: number } | undefined;
+  readonly kubelet?: Kubelet | undefined;
+}
+
+export interface Kubelet {
+  /** The bytes that would be free without our stores and local files. */
+  readonly freeWithoutUs: number;
+  /** Which of its default thresholds applies to this disk. */
+  readonly threshold: keyof typeof EVICTION_PERCENT;
 }
 
 /** etcd allocates WAL files of 64 MB, and exits if it cannot. A busy member adds many before it purges any. */
@@ -14,13 +20,35 @@ const WAL = { share: 0.1, minBytes: 128_000_000, maxBytes: 2 ** 30 };
 /** Apart from the database, no headroom is a larger share of its disk. */
 export const MAX_SHARE = 0.2;
 
-/** The kubelet's defaults for imagefs and nodefs, and a last step for hosts that have lowered both. */
-const EVICTION_PERCENTS = [15, 10, 5];
+/** By default, a kubelet evicts pods below these shares of free space. Highest first. RKE2 has the defaults of k3s. */
+const EVICTION_PERCENT = { imagefs: 15, nodefs: 10, k3s: 5 } as const;
 /** Logs and images must not cross the threshold right after we have stopped at it. */
 const EVICTION_MARGIN_SHARE = 0.01;
 
+/** The headroom for everything but a backup. It stays clear of the highest threshold that any kubelet has by default. */
 export function headroomOf(disk: MeasuredDisk, { etcd, kubelet }: DiskUsers): Headroom | undefined {
-  const needs = [etcd && etcdHeadroomOf(disk, etcd.databaseBytes), kubelet && kubeletHeadroomOf(disk, kubelet.freeWithoutUs)];
+  const threshold = kubelet && thresholdOf(disk, kubelet.freeWithoutUs, EVICTION_PERCENT.imagefs);
+  return largestOf(etcd && etcdHeadroomOf(disk, etcd.databaseBytes), threshold && withMargin(threshold, disk, kubelet.freeWithoutUs));
+}
+
+/**
+ * The kubelet lets images fill a disk up to its threshold, so a backup that starts above the threshold may cross it.
+ * The spool may always cross it: it is temporary, and other stores depend on it.
+ * @param startFreeBytes the most that was free during this backup
+ */
+export function backupHeadroomOf(
+  disk: MeasuredDisk,
+  { etcd, kubelet }: DiskUsers,
+  use: DiskUse,
+  startFreeBytes: number,
+): Headroom | undefined {
+  const threshold = kubelet && thresholdOf(disk, kubelet.freeWithoutUs, EVICTION_PERCENT[kubelet.threshold]);
+  const hasStartedAbove = threshold !== undefined && startFreeBytes > threshold.bytes;
+  const mayCross = use === 'work' || (use === 'store' && hasStartedAbove);
+  return largestOf(etcd && etcdHeadroomOf(disk, etcd.databaseBytes), mayCross ? undefined : threshold);
+}
+
+function largestOf(...needs: readonly (Headroom | undefined)[]): Headroom | undefined {
   return needs.filter((need) => need !== undefined).toSorted((a, b) => b.bytes - a.bytes)[0];
 }
 
@@ -31,10 +59,14 @@ function etcdHeadroomOf({ capacityBytes }: MeasuredDisk, databaseBytes: number):
 }
 
 /** A threshold that other data has crossed on its own does not count: stopping the backups would not bring the disk back. */
-function kubeletHeadroomOf({ capacityBytes }: MeasuredDisk, freeWithoutUs: number): Headroom | undefined {
+function thresholdOf({ capacityBytes }: MeasuredDisk, freeWithoutUs: number, highestPercent: number): Headroom | undefined {
   const bytesAt = (percent: number): number => (capacityBytes * percent) / 100;
-  const percent = EVICTION_PERCENTS.find((each) => freeWithoutUs > bytesAt(each));
+  const percent = Object.values(EVICTION_PERCENT).find((each) => each <= highestPercent && freeWithoutUs > bytesAt(each));
   if (percent === undefined) return undefined;
-  const marginBytes = Math.min(EVICTION_MARGIN_SHARE * capacityBytes, (freeWithoutUs - bytesAt(percent)) / 2);
-  return { bytes: bytesAt(percent) + marginBytes, purpose: `because the kubelet may evict pods below ${percent} %` };
+  return { bytes: bytesAt(percent), purpose: `because the kubelet may evict pods below ${percent} %` };
+}
+
+function withMargin(threshold: Headroom, { capacityBytes }: MeasuredDisk, freeWithoutUs: number): Headroom {
+  const marginBytes = Math.min(EVICTION_MARGIN_SHARE * capacityBytes, (freeWithoutUs - threshold.bytes) / 2);
+  return { ...threshold, bytes: threshold.bytes + marginBytes };
 }

@@ -9,8 +9,12 @@ import { formatBytes } from '../../util/units.ts';
 import { StoreFull } from '../store-full.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
-/** `store`: data that stays in a directory store. `work`: spools, scratch files, drills and changes that wait for their upload. */
-export type DiskUse = 'store' | 'work';
+/**
+ * - `store`: data that stays in a directory store.
+ * - `work`: spools, scratch files, drills and changes that wait for their upload.
+ * - `forecast`: what the running backup must leave, so that later ones can start.
+ */
+export type DiskUse = 'store' | 'work' | 'forecast';
 
 export interface MeasuredDisk {
   readonly device: number;

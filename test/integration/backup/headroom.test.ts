@@ -65,6 +65,14 @@ function configure(more: Partial<ProductOptions> = {}, wrapper = '') {
   return (...args: string[]) => runWarden([...args, '--config', configPath], { program: inNamespace(wrapper) });
 }
 
+/** Returns a wrapper that hides etcd's process, and mounts a file from the node, as in a pod. */
+function asPod(hostsFile: string): string {
+  const hosts = join(own, hostsFile);
+  mkdirSync(fromOutside(join(hosts, '..')), { recursive: true });
+  writeFileSync(fromOutside(hosts), '');
+  return `unshare -mpf --kill-child --mount-proc sh -c 'mount --bind ${hosts} /etc/hosts && exec "$@"' sh`;
+}
+
 describe.runIf(canMount)("on etcd's disk", () => {
   beforeAll(async () => {
     volume = temporaryDirectory('volume');
@@ -146,16 +154,32 @@ describe.runIf(canMount)("on etcd's disk", () => {
     expect(existsSync(leftover)).toBe(false);
   });
 
-  test("a pod does not push the kubelet's disk below 15 %, but goes on if other data has", async () => {
-    // As in a pod, etcd's process is not visible, and a file is mounted from the kubelet's directory.
-    const hosts = join(own, 'pods/1234/etc-hosts');
-    mkdirSync(fromOutside(join(hosts, '..')), { recursive: true });
-    writeFileSync(fromOutside(hosts), '');
-    const warden = configure({}, `unshare -mpf --kill-child --mount-proc sh -c 'mount --bind ${hosts} /etc/hosts && exec "$@"' sh`);
-    leaveFree(0.15 * DISK_MIB - 1);
-    expect((await warden('backup')).code).toBe(0);
-    leaveFree(0.15 * DISK_MIB + 3);
-    expect((await warden('backup')).stderr).toContain('the kubelet may evict pods below 15 %');
+  test("in a pod, one backup may cross the kubelet's 15 %, with a warning; then only the bucket gets backups", async () => {
+    const gateway = await startGateway();
+    onTestFinished(() => gateway.stop());
+    await gateway.createBucket('backups');
+    const warden = configure({ s3: { gateway, bucket: 'backups' } }, asPod('pods/1234/etc-hosts'));
+    leaveFree(0.15 * DISK_MIB + 2);
+    expect((await warden('doctor', '--json')).stdout).not.toContain('"store-refuses"');
+    const crossing = { code: 'store-filling', message: expect.stringMatching(/this backup leaves .* may evict pods below 15 %/) };
+    expect((await warden('backup', '--json')).json()).toMatchObject({ outcome: 'complete', warnings: expect.arrayContaining([crossing]) });
+
+    expect((await warden('backup', '--json')).json()).toMatchObject({
+      stores: [
+        { store: 'disk', error: { code: 'disk-full', message: expect.stringContaining('may evict pods below 15 %') } },
+        { store: 's3', outcome: 'stored' },
+      ],
+    });
+    leaveFree(0.15 * DISK_MIB + 2);
+    expect((await warden('copy', '--missing')).stdout).toContain('may evict pods below 15 %');
+  });
+
+  test('in a pod of k3s, backups go on down to 5 %', async () => {
+    const warden = configure({}, asPod('k3s/agent/containerd/pods/1234/etc-hosts'));
+    leaveFree(0.15 * DISK_MIB + 2);
+    for (let taken = 0; taken < 2; taken += 1) expect((await warden('backup')).code).toBe(0);
+    leaveFree(0.05 * DISK_MIB - 1);
+    expect((await warden('backup')).stderr).toContain('may evict pods below 5 %');
   });
 
   test('the change log pauses before the headroom, and catches up when there is room', async () => {
