@@ -57,13 +57,14 @@ const RATIO_SLACK = 1.25;
 
 /**
  * Estimates the stored size of a backup. Snapshots of one cluster compress similarly. Without an earlier backup, the
- * full size is assumed, because refusing the backup is better than filling the disk during it.
+ * full size is assumed, because refusing the backup is better than filling the disk during it. The estimate never
+ * exceeds the full size: where a plain snapshot fits, the backup is tried.
  * @param last the newest earlier backup
  */
 export function neededBytes(
   plainBytes: number,
   last: Readonly<Record<'plain' | 'stored', { readonly bytes: number }>> | undefined,
 ): number {
-  const ratio = last === undefined || last.plain.bytes === 0 ? 1 : Math.min(1, (last.stored.bytes / last.plain.bytes) * RATIO_SLACK);
-  return Math.ceil(plainBytes * ratio) + MARGIN_BYTES;
+  const ratio = last === undefined || last.plain.bytes === 0 ? 1 : (last.stored.bytes / last.plain.bytes) * RATIO_SLACK;
+  return Math.min(plainBytes, Math.ceil(plainBytes * ratio) + MARGIN_BYTES);
 }

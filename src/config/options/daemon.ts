@@ -8,7 +8,7 @@ export const DAEMON_OPTIONS = [
     format: 'folder',
     filled: true,
     computed: "systemd's `STATE_DIRECTORY`, else `/var/lib/etcd-warden` for root, else `~/.local/state/etcd-warden`",
-    doc: 'Directory for caches and temporary files. etcd-warden also records the contents of local stores there, to detect an unmounted disk. You can delete it at any time, unless it contains a store.',
+    doc: 'Directory for caches and temporary files. etcd-warden also records the contents of local stores there, to detect an unmounted disk. Do not delete it if it contains a store, as it does by default.',
     flag: 'state-dir',
   },
   {

@@ -1,7 +1,7 @@
 /** Manages the directories below the root of a local store, where symbolic links are not allowed. */
 import { lstat, mkdir, open, rmdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { WardenError } from '../../errors.ts';
+import { refused } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
@@ -71,10 +71,11 @@ export async function syncDirectory(directory: string): Promise<boolean> {
 export async function refuseLink(directory: string): Promise<void> {
   const found = await lstat(directory).catch(ignoreErrno('ENOENT'));
   if (found === undefined || found.isDirectory()) return;
-  const what = found.isSymbolicLink()
-    ? 'is a symbolic link; a store does not follow symbolic links below its own directory'
-    : 'is a file, but must be a directory';
-  throw new WardenError('refused', `${directory} ${what}`);
+  if (!found.isSymbolicLink()) throw refused(`${directory} is a file, but must be a directory`, 'move the file away');
+  throw refused(
+    `${directory} is a symbolic link; a store does not follow symbolic links below its own directory`,
+    'replace the link with a bind mount, or link the directory of the whole store',
+  );
 }
 
 /** Removes a directory with its content. Retries, because a process that was just killed may still write there. */

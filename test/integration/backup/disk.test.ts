@@ -169,6 +169,13 @@ describe.runIf(canMount)('a dedicated disk', () => {
     expect(next.code, next.stderr).toBe(0);
   });
 
+  test('that has room for little more than a plain snapshot accepts the backup', async () => {
+    const instance = subject(small);
+    const disk = await mountPrivateDisk(instance.disk, 'size=1m');
+    const result = await backup(instance, disk.executable);
+    expect(result.code, result.stderr).toBe(0);
+  });
+
   test('that reports no size accepts backups', async () => {
     const instance = subject(small);
     const disk = await mountPrivateDisk(instance.disk, 'size=0');
@@ -226,7 +233,7 @@ describe.runIf(canMount)('a dedicated disk', () => {
   test('the daemon reports disk_full 1 while the disk is full, retries, and reports 0 after the first success', async () => {
     const instance = subject(small, { schedule: '*/2 * * * * *', retryDelay: '100ms' });
     const disk = await mountPrivateDisk(instance.disk, 'size=16m');
-    disk.fill(1_000_000);
+    disk.fill(20_000);
     await using daemon = await startDaemon(readDaemonConfig(instance), { executable: disk.executable });
     await waitForMetric(daemon, 'etcd_warden_disk_full', 1);
     expect(filesIn(disk.view)).toEqual(['ballast']);

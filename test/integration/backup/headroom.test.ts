@@ -92,7 +92,7 @@ describe.runIf(canMount)("on etcd's disk", () => {
   test('rules that will not fit are reported in advance; then the store fails, and etcd keeps its room', async () => {
     const warden = configure();
     const metrics = join(temporaryDirectory('metrics'), 'warden.prom');
-    leaveFree(HEADROOM_MIB + 9);
+    leaveFree(HEADROOM_MIB + 7);
     const first = await warden('run', '--once', '--metrics-file', metrics);
     expect(first.code, first.stdout).toBe(0);
     expect(first.stdout).toMatch(/warning +store disk .* will run short of space: its rules \(keepLast 24\) keep about 24 backups/);
@@ -121,7 +121,7 @@ describe.runIf(canMount)("on etcd's disk", () => {
     onTestFinished(() => gateway.stop());
     await gateway.createBucket('backups');
     const warden = configure({ s3: { gateway, bucket: 'backups' } });
-    leaveFree(HEADROOM_MIB + 11);
+    leaveFree(HEADROOM_MIB + 6);
     expect((await warden('backup', '--json')).json()).toMatchObject({
       outcome: 'partial',
       stores: [
