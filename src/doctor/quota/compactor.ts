@@ -2,6 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
 import { routineCompaction } from '../../maintenance/planner/compaction.ts';
+import { isRetentionIgnored } from '../../maintenance/planner/compactor.ts';
 import type { ClusterState, Rule } from '../../maintenance/planner/types.ts';
 import { viewOf } from '../../maintenance/planner/view.ts';
 import type { QuotaFacts } from './types.ts';
@@ -14,7 +15,7 @@ const UNCLEAR: ReadonlySet<Rule> = new Set<Rule>(['keeps-everything', 'not-neede
 export function compactorOf(state: ClusterState, maintenance: ClusterConfig['maintenance']): QuotaFacts['compactor'] {
   if (state.kubernetes === true) return 'kubernetes';
   if (state.kubernetes === undefined) return undefined;
-  if (typeof state.autoCompaction === 'object') return 'etcd';
+  if (typeof state.autoCompaction === 'object') return isRetentionIgnored(state.autoCompaction, state) ? 'none' : 'etcd';
   // Without a daemon, nothing has observed the compacted revision, so its age decides, as it does for an explicit `keep`.
   const configured = policyOf(maintenance, false);
   const binding = { ...configured.binding, keep: state.past.foreign?.isRepeated !== true };

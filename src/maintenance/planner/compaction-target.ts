@@ -48,7 +48,7 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
  * Returns the highest revision that is certainly this old. If the clock jumped, the marks contradict each other. The
  * older revision is then used, because compacted history cannot be recovered.
  */
-function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigint | undefined {
+export function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigint | undefined {
   let newest: bigint | undefined;
   let bound: bigint | undefined;
   for (const mark of marks) {

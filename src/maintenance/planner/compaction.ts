@@ -18,9 +18,9 @@ export function routineCompaction(view: View): Decision {
   const { policy, state } = view;
   const gates = gatesFor('compaction', view);
   if (isCompacted(view)) return afterCompaction(view, gates);
-  const left = compactorOf(view).refusal;
+  const { refusal: left, keep = policy.keep } = compactorOf(view);
   if (left !== undefined) return { checks: [...gates, left], reasons: [left], complete: true };
-  const target = compactTo(policy.keep, state);
+  const target = compactTo(keep, state);
   const settled = (check: Check): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
   if (target.rule !== undefined) return settled(refused(target.rule, target.message, { hint: target.hint }));
   const gain = target.revision - (state.compactRevision ?? 0n);
@@ -28,7 +28,7 @@ export function routineCompaction(view: View): Decision {
   const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
   if (gain < minimum)
     return settled(refused('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}`));
-  return compact(target.revision, `${gain} revisions are older than ${keepText(policy.keep)}`, gates, { routine: true });
+  return compact(target.revision, `${gain} revisions are older than ${keepText(keep)}`, gates, { routine: true });
 }
 
 export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decision {

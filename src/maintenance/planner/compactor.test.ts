@@ -1,32 +1,29 @@
-import { expect, test } from 'vitest';
-import { clusterOf, HOUR_MS, POLICY, TIDY } from '../../../test/support/maintenance/planner.ts';
+import { describe, expect, test } from 'vitest';
+import { clusterOf, HOUR_MS, MINUTE_MS, ROUTINE, POLICY, TIDY } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST, NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { withChange } from '../record/entries.ts';
 import { changesBeforeRound } from '../record/observations.ts';
 import { plan } from './plan.ts';
-import type { ClusterState } from './types.ts';
+import type { ClusterState, Keep } from './types.ts';
 
 const revisionAt = (hour: number) => BigInt(Math.max(0, hour + 1) * 2_000);
 const OWN = { atMs: NOW_MS - HOUR_MS, revision: 10n };
 
 /** Runs a timer every hour for three weeks. @returns the hour of its first compaction */
-function takeoverHour(at: (hour: number) => Partial<ClusterState>, { policy = POLICY, past = EMPTY_PAST } = {}) {
+function takeoverHour(at: (hour: number) => Partial<ClusterState>, { policy = POLICY, past = EMPTY_PAST, withoutDaemon = true } = {}) {
   for (let hour = 0; hour < 21 * 24; hour++) {
     const nowMs = NOW_MS + hour * HOUR_MS;
     const timeline = { nowMs, revision: revisionAt(hour), compactRevision: past.compaction?.revision ?? 0n, marks: past.marks ?? [] };
     const state = clusterOf(1, { each: () => TIDY, ...timeline, past, ...at(hour) });
     const planned = plan(state, policy, { kind: 'routine', since: nowMs });
     if (planned.action?.kind === 'compact') return hour;
-    past = changesBeforeRound({ work: { kind: 'routine' }, withoutDaemon: true }, state, { plan: planned, policy }).reduce(
-      withChange,
-      past,
-    );
+    past = changesBeforeRound({ work: { kind: 'routine' }, withoutDaemon }, state, { plan: planned, policy }).reduce(withChange, past);
   }
   return undefined;
 }
 
-test('a retention that etcd is set to is respected, and given back after a mistaken takeover', () => {
-  const visible = () => ({ autoCompaction: { ms: 72 * HOUR_MS } });
+test('a retention that etcd applies is respected, and given back after a mistaken takeover', () => {
+  const visible = (hour: number) => ({ autoCompaction: { ms: 72 * HOUR_MS }, compactRevision: revisionAt(hour - 72) });
   expect(takeoverHour(visible)).toBeUndefined();
   expect(takeoverHour(visible, { past: { ...EMPTY_PAST, compaction: OWN } })).toBeUndefined();
   expect(takeoverHour(visible, { policy: { ...POLICY, binding: { ...POLICY.binding, keep: true } } })).toBe(1);
@@ -61,4 +58,53 @@ test('a compaction for the quota or on request is no takeover, but a routine one
 
 test("an operator's single compaction suspends ours for a day", () => {
   expect(takeoverHour(() => ({ compactRevision: 20n }), { past: { ...EMPTY_PAST, compaction: OWN } })).toBe(25);
+});
+
+test('a daemon without backups dates revisions that its samples do not cover', () => {
+  expect(takeoverHour(() => ({ autoCompaction: 'off' }), { withoutDaemon: false })).toBe(1);
+  const policy = { ...POLICY, keep: { ms: 168 * HOUR_MS }, binding: { ...POLICY.binding, keep: true } };
+  // A compaction waits until it removes a tenth of what it keeps.
+  expect(takeoverHour(() => ({}), { policy, withoutDaemon: false })).toBe(168 + 16);
+  expect(takeoverHour(() => ({ autoCompaction: { ms: 72 * HOUR_MS } }), { withoutDaemon: false })).toBe(162);
+});
+
+describe('an etcd that is set to a retention', () => {
+  const TEN_MINUTES = { ms: 10 * MINUTE_MS };
+  /** Clients have written 10 000 revisions a minute for 100 minutes. */
+  const revisionAgo = (minutes: number) => BigInt((100 - minutes) * 10_000);
+  const marks = Array.from({ length: 100 }, (_, at) => ({ timeMs: NOW_MS - (100 - at) * MINUTE_MS, revision: revisionAgo(100 - at) }));
+
+  /** @returns the revision that etcd-warden compacts to */
+  function targetWith(autoCompaction: Keep, changes: Partial<ClusterState>, gauges?: { startedMs: number }) {
+    const state = clusterOf(3, { each: () => TIDY, revision: revisionAgo(0), marks, autoCompaction, ...changes });
+    const members = state.members.map((one, at) => (at === 2 ? { ...one, gauges: gauges && { ...one.gauges!, ...gauges } } : one));
+    const { action } = plan({ ...state, members }, POLICY, ROUTINE);
+    return action?.kind === 'compact' ? BigInt(action.revision) : undefined;
+  }
+
+  test('keeps the job just before its next compaction, when its oldest revision is 2.1 retentions old', () => {
+    expect(targetWith(TEN_MINUTES, { compactRevision: revisionAgo(21) })).toBeUndefined();
+    expect(targetWith({ revisions: 1_000 }, { compactRevision: revisionAgo(5) - 1_000n })).toBeUndefined();
+  });
+
+  test('keeps the job if the cluster was idle until a moment ago', () => {
+    const idle = marks.map(({ timeMs }, at) => ({ timeMs, revision: at < 85 ? 5_000n : revisionAgo(0) }));
+    expect(targetWith(TEN_MINUTES, { compactRevision: 5_000n, marks: idle })).toBeUndefined();
+  });
+
+  test('keeps the job while a member has restarted lately', () => {
+    expect(targetWith(TEN_MINUTES, { compactRevision: 0n }, { startedMs: NOW_MS - 20 * MINUTE_MS })).toBeUndefined();
+    expect(targetWith(TEN_MINUTES, { compactRevision: 0n }, { startedMs: NOW_MS - 25 * MINUTE_MS })).toBe(revisionAgo(10));
+  });
+
+  test('loses the job if older revisions remain, and its retention stays in force', () => {
+    expect(targetWith(TEN_MINUTES, { compactRevision: revisionAgo(24) })).toBe(revisionAgo(10));
+    expect(targetWith({ revisions: 1_000 }, { compactRevision: revisionAgo(13) })).toBe(revisionAgo(0) - 1_000n);
+  });
+
+  test('gets the job back only when it compacts', () => {
+    const past = { ...EMPTY_PAST, compaction: { atMs: NOW_MS - 5 * MINUTE_MS, revision: revisionAgo(15) } };
+    expect(targetWith(TEN_MINUTES, { compactRevision: revisionAgo(15), past })).toBe(revisionAgo(10));
+    expect(targetWith(TEN_MINUTES, { compactRevision: revisionAgo(14), past })).toBeUndefined();
+  });
 });

@@ -1,7 +1,7 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
 import { refused, type Check } from './check.ts';
-import { keepText } from './compaction-target.ts';
+import { keepText, revisionBefore } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
 import type { View } from './view.ts';
 
@@ -17,6 +17,14 @@ const TAKEOVER_AFTER_MS = {
   /** Something has compacted repeatedly, perhaps with the retention of a week. */
   regular: 8 * DAY_MS,
 };
+
+/**
+ * A working compactor of etcd leaves revisions of up to 2.1 cycles: it runs once per cycle, and takes its target from a
+ * sample that is 1.1 cycles old (server/etcdserver/api/v3compactor).
+ */
+const OVERDUE_CYCLES = 2.25;
+/** The cycle of etcd's compactor in the mode `revision`. */
+const REVISION_CYCLE_MS = 5 * 60_000;
 
 const OVERRIDE = { hint: 'set `maintenance.compaction: on` to compact anyway' };
 const OWN_SETTING = 'maintenance.keep';
@@ -42,11 +50,29 @@ export function compactorOf({ policy, state }: Pick<View, 'policy' | 'state'>): 
   const { autoCompaction: keep } = state;
   if (typeof keep === 'object' && !policy.binding.keep) {
     const setting = '--auto-compaction-retention';
+    if (isRetentionIgnored(keep, state)) return { keep, setting };
     return { refusal: refused('etcd-compacts', `etcd is set to keep ${keepText(keep)} (${setting})`, OVERRIDE), keep, setting };
   }
 
   const refusal = unknownRevision(state) ?? (policy.binding.keep ? keepsLessThanADay(state) : stillObserving(state));
   return refusal === undefined ? warden : { refusal, setting: OWN_SETTING };
+}
+
+/**
+ * Whether etcd does not apply the retention that it is set to, for example because only a follower has that setting.
+ * With a retention of 1h, that is so if a revision from 2h15m ago is still there. An idle cluster has none.
+ */
+export function isRetentionIgnored(keep: Keep, state: ClusterState): boolean {
+  const { members, nowMs, compactRevision } = state;
+  const overdueMs = OVERDUE_CYCLES * ('ms' in keep ? keep.ms : REVISION_CYCLE_MS);
+  // A restart resets the compactor, and may have corrected the setting.
+  const hasRestarted = members.some(({ gauges }) => gauges?.startedMs !== undefined && nowMs - gauges.startedMs < overdueMs);
+  if (hasRestarted || compactRevision === undefined) return false;
+  // Our own compactions remove the evidence. If etcd compacts after all, it gets the job back.
+  if (isOwnCompaction(state)) return true;
+  const oldRevision = revisionBefore(overdueMs, state);
+  const allowance = 'ms' in keep ? 0n : 2n * BigInt(keep.revisions);
+  return oldRevision !== undefined && oldRevision - allowance > compactRevision;
 }
 
 /** Returns undefined if it is certain that Kubernetes does not compact this cluster. */

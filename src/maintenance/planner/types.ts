@@ -190,7 +190,7 @@ export interface MaintenanceHistory {
   readonly failure: { readonly atMs: number; readonly count: number; readonly rule: string; readonly reason: string } | undefined;
   /** The last member whose defragmentation ended its process, or filled its disk. `file` is the copy that filled the disk. */
   readonly ended?: { readonly atMs: number; readonly member: string; readonly file?: string | undefined } | undefined;
-  /** The revisions that rounds without a daemon have seen, oldest first. */
+  /** The revisions that rounds have seen, oldest first. A daemon adds them only if its samples are not enough. */
   readonly marks?: readonly RevisionMark[] | undefined;
   /** The bytes in use on the fullest member after the last round without a daemon. */
   readonly lastRun?: { readonly atMs: number; readonly inUseBytes: number } | undefined;

@@ -28,7 +28,10 @@ export function noticesOf(before: ClusterState, after: ClusterState, policy: Pol
 function takeover(before: ClusterState, { state, policy }: View): Notice | undefined {
   const isRequested = policy.compaction === 'on' || policy.binding.keep;
   if (isRequested || isOwnCompaction(before) || !isOwnCompaction(state)) return undefined;
-  const message = `nothing else compacts this cluster, so etcd-warden takes over, and keeps ${keepText(policy.keep)} of history; to change that, set maintenance.keep`;
+  const { keep = policy.keep } = compactorOf({ state, policy });
+  const hasRetention = typeof state.autoCompaction === 'object';
+  const cause = hasRetention ? 'etcd does not apply its --auto-compaction-retention' : 'nothing else compacts this cluster';
+  const message = `${cause}, so etcd-warden takes over, and keeps ${keepText(keep)} of history; to change that, set maintenance.keep`;
   return { code: 'compaction-takeover', message };
 }
 
