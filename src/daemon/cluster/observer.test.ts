@@ -49,7 +49,7 @@ describe('the cluster observer', () => {
   function createObserver(observe: Observe, options: { readQuota?: ReadQuota; quota?: number; stateDir?: string } = {}) {
     const { context, clock, metrics, lines } = fakeContext(START);
     const signals: ClusterSignals[] = [];
-    const config = clusterConfig({ maintenance: maintenanceConfig({ quota: options.quota }) });
+    const config = clusterConfig({ maintenance: maintenanceConfig({ enabled: true, quota: options.quota }) });
     const samples = samplesFile(options.stateDir ?? directory, 'prod');
     const it = new Observer(config, {
       ...context,
@@ -122,6 +122,28 @@ describe('the cluster observer', () => {
       await clock.advance(10_000);
     }
     expect(signals.map(({ outOfRoom }) => outOfRoom)).toEqual([undefined, undefined, { fileBytesPerSecond: 2 * MIB }]);
+  });
+
+  test.each([
+    [1, 900, 2],
+    [1, 500, 1],
+    [3, 900, 1],
+  ])('with %i voters and a file of %i MiB, makes %i probes in five seconds', async (voters, dbSize, probes) => {
+    const members = Array.from({ length: voters }, (_, index) => member(index + 1, { dbSize: dbSize * MIB }));
+    let count = 0;
+    const {
+      it,
+      look: probe,
+      clock,
+    } = createObserver(async () => {
+      count += 1;
+      return Promise.resolve(view(...members));
+    });
+    await probe();
+    await clock.advance(5_000);
+    it.tick(clock.now());
+    expect(count).toBe(probes);
+    await probe();
   });
 
   test('reports a lost quorum once an election would have finished', async () => {

@@ -5,7 +5,7 @@
 import { freeBytes } from './thresholds.ts';
 
 /** A few large writes within one second are not a rate. */
-const MIN_SPAN_MS = 5_000;
+export const MIN_SPAN_MS = 5_000;
 
 interface FileSizes {
   readonly id: string;
