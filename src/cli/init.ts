@@ -37,11 +37,11 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   await confirm(invocation, 'set up this host', 'Set up this host and take the first backup?');
   const { backup, warnings } = await applyInit(plan, options.acceptCluster === true, context);
   return {
-    exitCode: exitCodeOf(backup, undefined),
+    exitCode: backup === undefined ? 0 : exitCodeOf(backup, undefined),
     json: { ...planJson(plan), dryRun, loss, backup, warnings: [...plan.warnings, ...warnings] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
-      backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
+      backup && backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
       labelled('warning', [...(ask === undefined ? plan.warnings : []), ...warnings]),
       '',
       'Keep these outside the cluster. A restore after the loss of this host needs them:',

@@ -7,15 +7,18 @@ import type { BackupResult } from '../backup/backup.ts';
 import { backUpTo } from '../backup/without-daemon.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import { withStores } from '../store/stores.ts';
-import { giveToService, readServiceUser } from './directories.ts';
 import { IDENTITY } from './encryption.ts';
 import { createFile } from './files.ts';
+import { giveToService } from './handover.ts';
 import type { InitContext, InitPlan } from './plan.ts';
+import { readServiceUser, USER } from './service-user.ts';
 import { layOutStateDirectories } from './state-directories.ts';
 import { requireWorkingStores } from './stores.ts';
+import { testWithoutBackup } from './without-backup.ts';
 
 export interface InitResult {
-  readonly backup: BackupResult;
+  /** Undefined if only the service can write to a store. */
+  readonly backup: BackupResult | undefined;
   readonly warnings: readonly string[];
 }
 
@@ -26,18 +29,28 @@ export async function applyInit(plan: InitPlan, acceptCluster: boolean, initCont
   const missing = plan.files.filter(({ exists }) => !exists);
   const identity = missing.find(({ path }) => path === credentialStorePath(IDENTITY));
   const warnings: string[] = [];
-  if (plan.createsUser || plan.directories.length > 0) await giveToService(plan.directories, context.signal);
+  const needsUser = plan.createsUser || plan.directories.length > 0;
+  const closedToRoot = needsUser ? await giveToService(plan.directories, draft.cluster, context.signal) : [];
   if (plan.laysOutState) warnings.push(...(await layOutStateDirectories(await readServiceUser())));
-  const { result } = await withStores(config, Object.keys(config.stores), context.logger, async (stores) => {
-    warnings.push(...(await requireWorkingStores(stores, context)));
-    // No backup may exist before its key is on the disk.
+
+  let backup: BackupResult | undefined;
+  if (closedToRoot.length > 0) {
+    warnings.push(...(await testWithoutBackup(plan, closedToRoot, context)));
+    if (acceptCluster) warnings.push(`--accept-cluster needs a first backup: run \`sudo -u ${USER} etcd-warden accept-cluster\` instead`);
     if (identity !== undefined) await createFile(identity);
-    const request = { cluster: draft.cluster, acceptCluster, onNewGeneration: 'refuse', manual: true } as const;
-    return backUpTo(stores, request, { prune: false }, context);
-  });
+  } else {
+    backup = await withStores(config, Object.keys(config.stores), context.logger, async (stores) => {
+      warnings.push(...(await requireWorkingStores(stores, context)));
+      // No backup may exist before its key is on the disk.
+      if (identity !== undefined) await createFile(identity);
+      const request = { cluster: draft.cluster, acceptCluster, onNewGeneration: 'refuse', manual: true } as const;
+      return (await backUpTo(stores, request, { prune: false }, context)).result;
+    });
+  }
+
   for (const file of missing) {
     if (file.path === draft.path && plan.movesExampleTo !== undefined) await rename(file.path, plan.movesExampleTo);
     if (file !== identity) await createFile(file);
   }
-  return { backup: result, warnings };
+  return { backup, warnings };
 }

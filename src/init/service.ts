@@ -9,10 +9,11 @@ import { refused, type WardenError } from '../errors.ts';
 import { runCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
-import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
+import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
 import { isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
+import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
 import {
   CERTIFICATES_UNIT,

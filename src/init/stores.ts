@@ -5,22 +5,31 @@ import { loadCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
+import type { LocalStoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
+import { isRoot } from '../data-dir/owner.ts';
 import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
 import { lineageOf } from '../restore/old-data.ts';
-import { testStores } from '../store/connection-test.ts';
+import { type STEPS, testStores } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
+import { command } from '../util/quote.ts';
 import { IDENTITY, type IdentitySource } from './encryption.ts';
+import { deniedError, isClosedToRoot } from './handover.ts';
+import { ADD_USER, asServiceUser, readServiceUser, USER } from './service-user.ts';
 
 /**
  * @returns warnings
  * @throws WardenError with the code of the store's error
  */
-export async function requireWorkingStores(stores: readonly Store[], context: JobContext, steps?: readonly ['list']): Promise<string[]> {
+export async function requireWorkingStores(
+  stores: readonly Store[],
+  context: JobContext,
+  steps?: readonly (typeof STEPS)[number][],
+): Promise<string[]> {
   return (await testStores(stores, context, steps)).flatMap(({ location, done, error }) => {
     if (error === undefined) return [];
     // Object lock and append-only policies refuse deletions on purpose.
@@ -30,20 +39,56 @@ export async function requireWorkingStores(stores: readonly Store[], context: Jo
   });
 }
 
-/** Opens the stores that exist, without writing anything. */
-async function withExistingStores<Result>(
+/** Stores record their listings in the state directory. Nothing can be created below this one. */
+export function withoutState(context: JobContext): JobContext {
+  return { ...context, config: { ...context.config, stateDir: '/dev/null' } };
+}
+
+/**
+ * Opens the stores that exist, without writing anything. Directories that are closed to root get their own call of
+ * `find`, as the service's user.
+ * @returns the first result that is not undefined
+ */
+async function findInExistingStores<Result>(
   given: JobContext,
-  work: (stores: readonly Store[], context: JobContext) => Promise<Result>,
+  find: (stores: readonly Store[], context: JobContext) => Promise<Result | undefined>,
 ): Promise<Result | undefined> {
-  // Listings are recorded in the state directory. Nothing can be created below this one.
-  const config = { ...given.config, stateDir: '/dev/null' };
-  const context = { ...given, config };
-  const names = Object.values(config.stores).flatMap((store) => (store.type !== 'local' || existsSync(store.path) ? [store.name] : []));
-  if (names.length === 0) return undefined;
-  return withStores(config, names, context.logger, async (stores) => {
-    await requireWorkingStores(stores, context, ['list']);
-    return work(stores, context);
-  });
+  const context = withoutState(given);
+  const { config, logger } = context;
+  const findIn = async (names: readonly string[]): Promise<Result | undefined> => {
+    if (names.length === 0) return undefined;
+    return withStores(config, names, logger, async (stores) => {
+      await requireWorkingStores(stores, context, ['list']);
+      return find(stores, context);
+    });
+  };
+
+  const open: string[] = [];
+  const closed: LocalStoreConfig[] = [];
+  for (const store of Object.values(config.stores)) {
+    if (store.type !== 'local') open.push(store.name);
+    else if (isRoot() && (await isClosedToRoot(store.path))) closed.push(store);
+    else if (existsSync(store.path)) open.push(store.name);
+  }
+
+  const found = await findIn(open);
+  if (found !== undefined || closed.length === 0) return found;
+  const user = await readServiceUser();
+  if (user === undefined) throw missingUserError(closed[0]!.path);
+  for (const { name, path } of closed) {
+    const result = await asServiceUser(user, () => findIn([name])).catch((error: unknown) => {
+      throw error instanceof WardenError && error.code === 'store-denied' ? deniedError(path, user, undefined) : error;
+    });
+    if (result !== undefined) return result;
+  }
+  return undefined;
+}
+
+function missingUserError(path: string): WardenError {
+  return refused(
+    `root cannot read ${path}, as on an NFS export with root_squash, and the user ${USER} does not exist yet`,
+    `run \`${command(...ADD_USER)}\`, with --uid if other hosts use this store. Then run init again`,
+  );
 }
 
 /**
@@ -52,11 +97,11 @@ async function withExistingStores<Result>(
  * @returns nothing if the stores already have backups under `name`
  */
 export async function findUnnamedBackups(name: string, view: ClusterView, given: JobContext): Promise<readonly Backup[]> {
-  const found = await withExistingStores(given, async (stores, context) => {
+  const found = await findInExistingStores(given, async (stores, context) => {
     const { clusters } = await listClusters(stores, context);
-    if (clusters.includes(name) || !clusters.includes(UNNAMED_CLUSTER)) return [];
+    if (clusters.includes(name) || !clusters.includes(UNNAMED_CLUSTER)) return undefined;
     const catalog = await loadCatalog(stores, UNNAMED_CLUSTER, context);
-    return isCatalogOf(view, catalog) ? catalog.backups : [];
+    return isCatalogOf(view, catalog) ? catalog.backups : undefined;
   });
   return found ?? [];
 }
@@ -71,7 +116,7 @@ function isCatalogOf(view: ClusterView, catalog: Catalog): boolean {
 
 /** @throws WardenError `refused` if this host would add backups with a new key, or none, to encrypted ones */
 export async function checkExistingStores(cluster: string, identity: IdentitySource | undefined, given: JobContext): Promise<void> {
-  const encrypted = await withExistingStores(given, async (stores, context) => {
+  const encrypted = await findInExistingStores(given, async (stores, context) => {
     if (identity === 'kept' || identity === 'elsewhere') return undefined;
     return (await loadCatalog(stores, cluster, context)).backups.find(({ manifest }) => manifest.stored.encryption === 'age');
   });

@@ -37,6 +37,23 @@ test('the service can write to a directory anywhere, whatever the umask', async 
   expect((await backUpAsService(host)).match(/stored and confirmed/g)).toHaveLength(stores.length);
 });
 
+test('on a share that squashes root, the hint of init works, and the service can write', async () => {
+  const host = await addHost('squashed');
+  await startEtcd([host]);
+  // Without these capabilities, root is treated as an NFS server treats it.
+  const squashed = 'setpriv --bounding-set -chown,-dac_override,-dac_read_search,-fowner etcd-warden init --yes --to /srv/share/etcd';
+  await host.sh('useradd --system --user-group etcd-warden; install -d -o 4000 /srv/share');
+
+  const { code, stderr } = await host.attempt(squashed);
+  expect({ code, stderr }).toMatchObject({ code: 1, stderr: expect.stringContaining('root_squash') });
+  await host.sh(/`([^`]+)`/.exec(stderr)![1]!);
+
+  expect(await host.sh(squashed)).toContain('first');
+  await host.sh('systemctl daemon-reload');
+  expect(await backUpAsService(host)).toContain('stored and confirmed');
+  await host.sh(squashed);
+});
+
 test('init refuses a store that would take over other files, or lies in the data directory', async () => {
   const host = await addHost('refusals');
   await startEtcd([host]);
