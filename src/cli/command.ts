@@ -46,6 +46,11 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
   ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** The flags that this mode of the command does not act on, without dashes. `when` completes "has no effect". */
+  ignoresFlags?(
+    args: readonly string[],
+    options: ParsedFlags<Own>,
+  ): { readonly flags: readonly string[]; readonly when: string } | undefined;
   /** The command gets an empty configuration, and reads the flags and the environment itself. */
   readonly loadsOwnConfig?: true;
 }

@@ -8,6 +8,7 @@ import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/comm
 import { configFlagsOf, type FileUse, fileUseOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
 import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
 import { quote } from '../util/quote.ts';
+import { actsOnFlag } from './flag-scope.ts';
 import { flagOf } from './options.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
@@ -73,8 +74,9 @@ function repeatedFlags({ options, config, directory }: CurrentCommand, commandNa
     kind: store.type,
     location: store.type === 'local' ? store.path : '',
   }));
+  const isUsed = (flag: string): boolean => actsOnFlag(commandName, flag);
   const given = (scope: 'call' | 'store' | 'cluster', names: readonly string[]): string[] =>
-    givenFlags(options, scope, names, { directory, stores });
+    givenFlags(options, scope, names.filter(isUsed), { directory, stores });
   const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
 
   const isInPods = 'statefulset' in options || 'cronjob' in options;

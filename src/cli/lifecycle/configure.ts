@@ -6,10 +6,12 @@ import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { printNote } from '../output/terminal.ts';
+import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
+  readonly flagWarnings: readonly string[];
   readonly local: LocalEtcd;
   /** The flags, with `--config` for a file that is not the default. */
   readonly options: Options;
@@ -31,6 +33,7 @@ export async function loadCommandConfig(request: CommandRequest): Promise<Comman
   const loaded = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
   return {
     loaded,
+    flagWarnings: ignoredFlagWarningsOf(request),
     local,
     options: withConfigFlag(request.options, loaded.config.file),
     loadWithStores: () => loadWithStores(request, loaded),

@@ -44,8 +44,8 @@ export class Reporter {
 
   reportConfigNotes(): void {
     const { output, isDaemon } = this.#request;
-    const { loaded, local } = this.#config;
-    for (const warning of loaded.warnings) {
+    const { loaded, flagWarnings, local } = this.#config;
+    for (const warning of [...loaded.warnings, ...flagWarnings]) {
       if (isDaemon) this.logger.warn({}, warning);
       else printNote(output, warning, 'warning');
     }

@@ -64,6 +64,8 @@ export const definition = defineCommand({
   endpointsFlag: true,
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  ignoresFlags: (_, { prune }) =>
+    prune === true ? undefined : { flags: [...RETENTION_FLAGS, 'max-removals'], when: 'on old backups without --prune' },
   async run(invocation) {
     const { loaded, context, output } = invocation;
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));

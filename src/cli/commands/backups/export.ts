@@ -7,7 +7,7 @@ import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
-import { revisionOption } from '../../options.ts';
+import { firstGiven, revisionOption } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
@@ -75,6 +75,8 @@ export const definition = defineCommand({
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
     if (invocation.options.salvage === true && !isDisk)
       throw usageError(`--salvage needs a data directory, and ${reference} is none`, "specify the directory from etcd's --data-dir flag");
+    const diskFlag = isDisk ? undefined : firstGiven(invocation.options, ['fromWalDir', 'etcd', 'onto']);
+    if (diskFlag !== undefined) printNote(output, `${diskFlag} has no effect without a data directory`, 'warning');
     if (isFileReference(reference)) {
       if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
       if (isDisk)

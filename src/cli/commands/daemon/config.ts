@@ -10,7 +10,7 @@ type ConfigInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Validates, prints or documents the configuration.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
+    'Validates, prints or documents the configuration.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below, and warns about those that it does not act on. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
   exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
   examples: [
     ['etcd-warden config check --config ./config.yaml', 'before a restart'],

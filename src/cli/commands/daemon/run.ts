@@ -18,6 +18,17 @@ const MAINTENANCE_FLAGS = [
   'metrics-url',
 ];
 
+/** A single run warns about the daemon's other options itself, but not about these, which a shared file may set. */
+const SHARED_WITH_DAEMON = [
+  'http-listen',
+  'drill-max-age',
+  'drill-timeout',
+  'drill-etcd',
+  'drill-folder',
+  'drill-shared-disk',
+  'drill-sample',
+];
+
 export const definition = defineCommand({
   description:
     'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nWith --changes-keep, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.\nWith --once, it takes a backup, does the copies, retention, verification and maintenance that are due, sends notifications and the heartbeat, and exits. It needs no local state. A part that fails does not stop the others. A failed backup has the exit code of `backup`; with 16 to 19, the backup has not failed.',
@@ -49,6 +60,7 @@ export const definition = defineCommand({
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   connects: () => true,
+  ignoresFlags: (_, { once }) => (once === true ? { flags: SHARED_WITH_DAEMON, when: 'with --once' } : undefined),
   async run(invocation) {
     const { loaded, options, context, json } = invocation;
     if (options.once === true) return (await import('../../once/once.ts')).runOnceCommand(invocation);

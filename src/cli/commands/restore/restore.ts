@@ -3,6 +3,12 @@ import { defineCommand } from '../../command.ts';
 import { firstGiven } from '../../options.ts';
 import { RESTORE_FLAGS } from '../../restore/flags.ts';
 
+/** `--check` restores nothing. Of the command's own flags, it reads only those that find the record, and the timeout. */
+const CHECK_FLAGS = new Set(['check', 'record', 'data-dir', 'timeout', 'yes']);
+const NOT_FOR_CHECK = RESTORE_FLAGS.flatMap((flag) => (typeof flag === 'string' ? [] : (/--([\w-]+)/.exec(flag[0])?.[1] ?? []))).filter(
+  (name) => !CHECK_FLAGS.has(name),
+);
+
 export const definition = defineCommand({
   description:
     'Creates the data directories of a new cluster from a backup. After a disaster, try `recover` first: it does the whole recovery.\nWhere `recover` cannot, start with --plan: it prints every command for every host, and changes nothing. With --latest, the plan uses the disk of a member instead of the backup if the disk has newer data. docs/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .gz, .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`run --changes-keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
@@ -46,6 +52,7 @@ export const definition = defineCommand({
   // The certificates of this host's etcd must not go to the endpoints that --check names.
   connects: (_, { check }) => typeof check !== 'string',
   hasSideEffects: true,
+  ignoresFlags: (_, { check }) => (check === undefined ? undefined : { flags: NOT_FOR_CHECK, when: 'with --check' }),
   async run(invocation) {
     const { options } = invocation;
     if (options.check !== undefined) return (await import('../../restore/check.ts')).check(invocation);
