@@ -169,7 +169,7 @@ class Round {
     const outcome = outcomeOf(last, actions);
     const endsEarlierFailure = outcome === 'done' && request.kind !== 'trim' && record.current().failure !== undefined;
     if (endsEarlierFailure) await record.note({ kind: 'recovered', atMs: context.now().getTime() }, context.signal);
-    context.events.logger.info({ outcome, actions: actions.length, why: last.refusals[0]?.message }, 'the maintenance round finished');
+    context.events.logger.debug({ outcome, actions: actions.length, why: last.refusals[0]?.message }, 'the maintenance round finished');
     return { cluster, outcome, actions, plan: last, failure: undefined };
   }
 }

@@ -145,7 +145,7 @@ export class BackupProof {
     if (earlier.stopped) return { plan, results: { ...earlier, responses: [] } };
     if (plan.kind === 'refused') return { plan, results: NO_HASH_RESULTS };
     const members = plan.order.map(({ label }) => label);
-    context.logger.info({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'requesting hashes for a proof');
+    context.logger.debug({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'requesting hashes for a proof');
     return { plan, results: await requestHashesByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
   }
 }

@@ -173,6 +173,30 @@ describe('before the first step', () => {
       expect(await text({ options: { yes: true } }, work)).toContain(message);
     }
     expect(await text({ plan: planOf([]) }, RECOVERY)).not.toContain(message);
+    for (const options of [{}, { dryRun: true }]) {
+      const idle = await text({ plan: planOf([]), options }, worthwhile);
+      expect(idle).toMatch(/^warning: NOSPACE is active/);
+      expect(idle).not.toMatch(/nothing to do|skipped|not done/);
+    }
+  });
+
+  test('says that deleted keys stay in the file until a compaction, and who compacts', async () => {
+    const base = observationOf(['m1']);
+    const members = [memberState('m1', { dbSize: 130 << 20, dbSizeInUse: 120 << 20 })];
+    const text = async (liveMib: number, kubernetes: boolean, given: Case): Promise<string> => {
+      const live = { keys: 10, bytes: liveMib << 20, whole: true };
+      const state = { ...base.state, members, revision: 90n, compactRevision: 2n, kubernetes, live };
+      return ((await runCase({ ...given, observation: { ...base, state } })).result as TextResult).text.replaceAll('\n', ' ');
+    };
+    const round = {
+      ...roundOf('done'),
+      actions: [{ action: 'defrag', member: 'm1', tookMs: 1, afterBytes: 116 << 20, message: '' }],
+    } as const;
+    expect(await text(1, true, { round, options: { yes: true } })).toMatch(
+      /about 115 MiB of the database is history.*Kubernetes compacts it/,
+    );
+    expect(await text(1, false, { plan: planOf([]) })).toMatch(/up to 119 MiB.*compact first.*`etcd-warden compact --keep 1 --yes`/);
+    expect(await text(110, false, { plan: planOf([]) })).not.toContain('history');
   });
 
   test('warns before the prompt if NOSPACE will remain active', async () => {
@@ -219,13 +243,13 @@ describe('before the first step', () => {
     const text = async (round: RoundResult): Promise<string> =>
       ((await runCase({ round, options: { yes: true } })).result as TextResult).text;
     expect(await text({ ...roundOf('done'), plan: disarmed })).not.toContain('skipped');
-    expect(await text({ ...roundOf('nothing'), plan: disarmed })).toContain('skipped (not-armed)');
+    expect(await text({ ...roundOf('nothing'), plan: disarmed })).toContain('skipped: ');
   });
 
   test('exits with code 0 if nothing is due, 14 after a refusal, and 11 if another process holds the lock', async () => {
     const nothing = await runCase({ plan: planOf([]) });
     expect(nothing.result).toMatchObject({ exitCode: 0, json: { outcome: 'nothing', actions: [] } });
-    expect((nothing.result as TextResult).text).toBe('cluster default: nothing to do\nskipped (not-needed): no threshold is crossed');
+    expect((nothing.result as TextResult).text).toBe('cluster default: nothing to do\nskipped: no threshold is crossed');
     const refusal = { rule: 'member-down' as const, member: 'm3', message: 'm3 does not respond', hint: 'replace it, or --degraded' };
     const down = await runCase({
       plan: planOf([], { complete: false, refusals: [refusal, { ...refusal, rule: 'no-quorum', member: 'm2' }] }),
@@ -336,6 +360,13 @@ describe('--dry-run', () => {
     });
   });
 
+  test('leaves known bugs of etcd out of a NOSPACE recovery, and to the table of its dry run', async () => {
+    const gates = [{ rule: 'version-hazard', member: 'm2', verdict: 'warned', message: 'etcd 3.5.13 loses events' }] as const;
+    const plan = planOf([defragOf('m2')], { noSpace: true, gates });
+    expect((await runCase({ plan, response: true })).output.errLines.join('\n')).not.toMatch(/bug|loses events|version-hazard/);
+    expect(((await runCase({ plan, options: { dryRun: true } })).result as TextResult).text).toContain('loses events');
+  });
+
   test('warns about rules that confirmation overrides', async () => {
     const plan = planOf([defragOf('m2')], {
       gates: [
@@ -343,7 +374,7 @@ describe('--dry-run', () => {
         { rule: 'version-hazard', member: 'm2', verdict: 'warned', message: 'etcd 3.5.13 loses events' },
       ],
     });
-    const warnings = /warning: kubernetes-compacts: Kubernetes compacts it\nwarning: version-hazard: m2: etcd 3.5.13 loses events/;
+    const warnings = /warning: Kubernetes compacts it\n(?:.*\n)*note: etcd [\d.]+ has 1 known bug related to maintenance/;
     const { result } = await runCase({ plan, options: { dryRun: true } });
     expect((result as TextResult).text).toMatch(warnings);
     expect((result as TextResult).text).toMatch(/\n\nrules marked `overridden` need your confirmation, or --yes$/);

@@ -6,7 +6,7 @@ import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { maintain, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
 import { noticeText } from '../../maintenance/obstacles.ts';
-import type { Plan, Policy } from '../../maintenance/planner/types.ts';
+import type { Plan, Policy, Refusal } from '../../maintenance/planner/types.ts';
 import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
 import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
 import type { ActionResult, MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';
@@ -22,6 +22,7 @@ import { render, type Text } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
+import { historyNoteText } from './history-note.ts';
 import { actionText, memberName, planJson, planText, refusalsText, outagesOf } from './plan.ts';
 import type { DRY_RUN, YES } from '../flags.ts';
 
@@ -52,17 +53,18 @@ export async function runManualMaintenance(
       'warning',
     );
   context.progress({ step: 'look', message: `probing the members of ${cluster}` });
-  const { observation, plan } = await jobs.preview(request, context);
+  const { observation, plan } = await jobs.preview({ ...request, countsLiveData: work.kind === 'defrag' }, context);
   const yes = options.yes === true;
   const { maintenance } = clusterOf(loaded.config, cluster);
   const notices = [settleTimeText({ maintenance }, plan), warningsOf(request, observation, plan)];
   const recoveryHint = noSpaceRecoveryText(request, observation, policyOf(maintenance, true));
-  if (options.dryRun === true) return dryRun(request, observation, plan, { yes, notices, recoveryHint });
+  const historyNote = (actions?: readonly ActionResult[]): Text => work.kind === 'defrag' && historyNoteText(observation.state, actions);
+  if (options.dryRun === true) return dryRun(request, observation, plan, { yes, notices: [notices, historyNote()], recoveryHint });
   // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
   if (plan.action === undefined && !(yes && isWorthWaiting(plan))) {
     const outcome = plan.complete ? 'nothing' : 'refused';
     const commandResult = roundCommandResult({ cluster, outcome, actions: [], plan, failure: undefined }, observation, recoveryHint);
-    return plan.complete ? commandResult : withNextSteps(commandResult, invocation);
+    return plan.complete ? withText(commandResult, historyNote()) : withNextSteps(commandResult, invocation);
   }
   await confirmPlan(invocation, observation, plan, notices);
   // etcd finishes a defragmentation even if this command is interrupted.
@@ -72,10 +74,16 @@ export async function runManualMaintenance(
     context.progress(event);
   };
   try {
-    return roundCommandResult(await jobs.maintain(request, { ...context, progress }), observation, recoveryHint);
+    const round = await jobs.maintain(request, { ...context, progress });
+    const commandResult = roundCommandResult(round, observation, recoveryHint);
+    return round.outcome === 'done' ? withText(commandResult, historyNote(round.actions)) : commandResult;
   } catch (error) {
     throw context.signal.aborted ? interrupted(error, context.signal.reason, paused) : error;
   }
+}
+
+function withText(result: CommandResult, more: Text): CommandResult {
+  return { ...result, text: [result.text, more] };
 }
 
 /** With etcdutl, `--data-dir` selects the files to work on. */
@@ -96,9 +104,10 @@ export function dryRun(
     plan.cannotEndNospace === true ? 'refused' : plan.action !== undefined ? 'planned' : plan.complete ? 'nothing' : 'refused';
   const result = {
     planned: plan.noSpace ? 'NOSPACE is active; this command would do the following' : 'this command would do the following',
-    nothing: 'nothing to do',
+    nothing: recoveryHint === undefined ? 'nothing to do' : 'this command would change nothing',
     refused: plan.cannotEndNospace === true ? 'REFUSED, because this cannot clear NOSPACE' : 'REFUSED',
   }[outcome];
+  const isIdleUnderNoSpace = outcome === 'nothing' && recoveryHint !== undefined;
   return {
     exitCode: outcome === 'refused' ? refusalCode(plan) : 0,
     json: {
@@ -117,12 +126,13 @@ export function dryRun(
       notes,
     },
     text: [
-      `cluster ${cluster} (${state.clusterId}): ${result}`,
-      planText(observation, plan),
-      notices,
       recoveryHint,
+      `cluster ${cluster} (${state.clusterId}): ${result}`,
+      planText(observation, isIdleUnderNoSpace ? { ...plan, refusals: [] } : plan),
+      notices,
       rulesTable(plan.gates),
       !yes &&
+        outcome === 'planned' &&
         plan.gates.some(({ verdict }) => verdict === 'overridden') && ['', 'rules marked `overridden` need your confirmation, or --yes'],
     ],
   };
@@ -158,18 +168,22 @@ function hasNoSpace({ state }: Observation): boolean {
   return state.alarms.some(({ type }) => type === 'NOSPACE');
 }
 
-/** Points to NOSPACE recovery. Otherwise a command could report only "nothing to do" while NOSPACE is active. */
+/** Points to NOSPACE recovery. Undefined if NOSPACE is not active, or if this command clears it. */
 function noSpaceRecoveryText(request: MaintainRequest, observation: Observation, policy: Policy): Text {
   if (request.work.kind === 'disarm' || isNoSpaceRecovery(request) || !hasNoSpace(observation)) return undefined;
   const recovery = recoveryAdviceOf(observation.state, policy);
   const hint =
     recovery.kind === 'command'
       ? `run \`${command('etcd-warden', ...recovery.args)}\`, which compacts, defragments and disarms`
-      : recovery.kind === 'decision' && recovery.refusals[0]?.message;
+      : recovery.kind === 'decision' && refusalText(recovery.refusals[0]);
   return [
     'warning: NOSPACE is active, so etcd rejects writes. This command does not clear the alarm',
     hint !== false && hint !== undefined && hintLine(hint),
   ];
+}
+
+function refusalText(refusal: Refusal | undefined): string | undefined {
+  return refusal?.hint === undefined ? refusal?.message : `${refusal.message}; ${refusal.hint}`;
 }
 
 /** Announces the settle time, so that a wait of half a minute does not look like a hang. */
@@ -215,7 +229,11 @@ export function roundCommandResult(result: RoundResult, observation: Observation
       failure,
       notices,
     },
-    text: [roundText(result), notices.map(noticeText), recoveryHint],
+    // The reasons why nothing is due assume a cluster that accepts writes.
+    text:
+      outcome === 'nothing' && recoveryHint !== undefined
+        ? [recoveryHint, `cluster ${cluster}: nothing was changed`]
+        : [roundText(result), notices.map(noticeText), recoveryHint],
   };
 }
 

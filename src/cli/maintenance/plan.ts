@@ -1,10 +1,12 @@
 /** Formats a maintenance plan for `--dry-run`, the confirmation prompt and `status`. */
-import { plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
 import { MIN_MEASURABLE_BYTES } from '../../maintenance/planner/defrag-rate.ts';
-import type { Action, ClusterState, MemberState, Plan, Refusal } from '../../maintenance/planner/types.ts';
+import type { Action, ClusterState, Gate, MemberState, Plan, Refusal } from '../../maintenance/planner/types.ts';
+import { needsLiveCount } from '../../maintenance/planner/quota/pressure.ts';
+import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import type { Observation } from '../../maintenance/types.ts';
 import { pick } from '../output/json.ts';
 import { aboutMember, rulesText } from '../output/rules.ts';
@@ -80,25 +82,50 @@ const STEPS: readonly Column<StepRow>[] = [
 /** Formats the steps, with the warnings and notes to read before confirming. */
 export function planText(observation: Observation, plan: Plan): Text {
   const { state } = observation;
-  const warned = plan.gates.filter(({ verdict }) => verdict === 'overridden' || verdict === 'warned');
+  const outages = outagesOf(plan, state);
   return [
-    contentText(state),
+    needsLiveCount(state) && contentText(state),
     table(
       STEPS,
       plan.steps.map(({ action }, index) => ({ number: index + 1, action, state })),
     ),
-    warned.map((gate) => `warning: ${gate.rule}: ${aboutMember(gate)}`),
-    labelled('warning', outagesOf(plan, state)),
-    labelled('note', notesOf(observation, plan)),
+    labelled('warning', [...gateWarningsOf(plan, outages.length > 0), ...outages]),
+    labelled('note', [...knownBugNotesOf(plan, state), ...notesOf(observation, plan)]),
     refusalsText(plan.refusals, plan.action === undefined || plan.cannotEndNospace === true ? 'not done' : 'skipped'),
   ];
 }
 
-/** Lists the refusals, sorted by rule and then by member. */
+function isKnownBug({ rule, verdict }: Gate): boolean {
+  return rule === 'version-hazard' && verdict === 'warned';
+}
+
+/** @param hasOutage its warning says more than that of the rule `single-member` */
+function gateWarningsOf({ gates, action }: Plan, hasOutage: boolean): string[] {
+  if (action === undefined) return [];
+  return gates
+    .filter(({ verdict }) => verdict === 'overridden' || verdict === 'warned')
+    .filter((gate) => !isKnownBug(gate) && !(hasOutage && gate.rule === 'single-member'))
+    .map(aboutMember);
+}
+
+/** These bugs stop no step, and the table of a dry run lists them. While etcd rejects writes, they only distract. */
+function knownBugNotesOf({ gates, action, noSpace }: Plan, { members }: ClusterState): string[] {
+  const bugs = gates.filter(isKnownBug);
+  if (bugs.length === 0 || action === undefined || noSpace) return [];
+  const versions = new Set(members.filter(({ reachable }) => reachable).map(({ version }) => version));
+  return [`etcd ${[...versions].join(' and ')} has ${count(bugs.length, 'known bug')} related to maintenance; see --dry-run for details`];
+}
+
+/** Lists the refusals, sorted by rule and then by member. Only those that block work show their rule, to look it up. */
 export function refusalsText(refusals: readonly Refusal[], label: string): Text {
   const order = [...new Set(refusals.map(({ rule }) => rule))];
   const sorted = refusals.toSorted((a, b) => order.indexOf(a.rule) - order.indexOf(b.rule) || compareNames(a.member ?? '', b.member ?? ''));
-  return rulesText(sorted, () => label);
+  const [expected, blocking] = [sorted.filter(isExpected), sorted.filter((refusal) => !isExpected(refusal))];
+  return [rulesText(blocking, () => label), rulesText(expected, () => label, { namesRule: false })];
+}
+
+function isExpected({ rule }: Refusal): boolean {
+  return EXPECTED_REFUSALS.has(rule);
 }
 
 /**

@@ -101,7 +101,7 @@ function clusterJson({ cluster, parts, backup }: ClusterReport): unknown {
 function clusterText({ cluster, parts, backup }: ClusterReport): Text {
   const rows = parts.map(({ part, outcome, messages }): [string, Text] => {
     const label = OUTCOME_LABELS[outcome];
-    return [part, messages.length === 0 ? label : messages.map((message) => `${label}: ${message}`)];
+    return [part, messages.length === 0 ? label : messages.map((message, index) => (index === 0 ? `${label}: ${message}` : message))];
   });
   const warnings = backup === undefined || backup instanceof Error ? [] : storeWarningsOf(backup).map(({ message }) => message);
   if (warnings.length > 0) rows.push(['warning', warnings]);

@@ -11,11 +11,15 @@ export interface CheckedRule {
 }
 
 /** Prints one line per rule. A hint that several rules share follows the last of them. */
-export function rulesText<Rule extends CheckedRule>(rules: readonly Rule[], label: (rule: Rule) => string): Text {
+export function rulesText<Rule extends CheckedRule>(
+  rules: readonly Rule[],
+  label: (rule: Rule) => string,
+  { namesRule = true } = {},
+): Text {
   return rules.map((rule, at) => {
     const { hint } = rule;
     const repeated = rules.slice(at + 1).some((later) => later.hint === hint);
-    return [`${label(rule)} (${rule.rule}): ${aboutMember(rule)}`, hint !== undefined && !repeated && hintLine(hint)];
+    return [`${label(rule)}${namesRule ? ` (${rule.rule})` : ''}: ${aboutMember(rule)}`, hint !== undefined && !repeated && hintLine(hint)];
   });
 }
 

@@ -181,7 +181,7 @@ describe('maintenance', () => {
     expect(lines({ plan }, { past, kubernetes: true, compactRevision: undefined })).toEqual([
       'compacted: unknown; last compacted by etcd-warden 2h ago, to revision 4000; Kubernetes compacts this cluster',
       'maintenance: defrag m2, then defrag m3 (m2 blocked for about 1.6s)',
-      'not now (cooldown): m1: defragmented 2 h ago',
+      'not now: m1: defragmented 2 h ago',
       'hint: wait',
       'the last round failed 1h ago (member-slow): m3 did not come back',
       'forecast: unknown, because there are too few measurements',

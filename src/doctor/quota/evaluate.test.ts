@@ -61,7 +61,7 @@ describe('the quota', () => {
       measured: 'm1 uses 97 % of its quota of 2.00 GiB',
       evidence: [
         'a defragmentation of m1 frees 1.26 GiB',
-        'a compaction can free up to 500 MiB of history',
+        'the backup from 2h ago has 500 MiB of history',
         'largest prefixes in the backup from 2h ago: /registry/events/ 900 MiB',
       ],
       before: [
@@ -93,6 +93,19 @@ describe('the quota', () => {
     const found = first(facts(1800, 1790, { compactor: 'kubernetes' }));
     expect(found).toMatchObject({ code: 'full-of-data', before: [], change: [{ flag: 'quota-backend-bytes', value: String(4 * GIB) }] });
     expect(found.remedy).toBe('delete unneeded keys, or raise the quota from 2.00 GiB to 4.00 GiB');
+  });
+
+  test('is relieved by a compaction if history fills it, although Kubernetes compacts and the quota is small', () => {
+    const given = facts(62, 61, { compactor: 'kubernetes' }, { quota: { bytes: 64 * MIB, source: 'status' }, revision: 10_050n });
+    const live = { keys: 1, bytes: 31 * MIB, whole: true };
+    const found = first({ ...given, state: { ...given.state, kubernetes: true, revision: 10_050n, compactRevision: 0n, live } });
+    expect(found.evidence).toContain('a compaction can free up to 30.0 MiB of history');
+    expect(found.before!.map(({ args }) => args.join(' '))).toEqual(['compact --keep 1000 --yes', 'defrag --all --yes']);
+    expect(found.change).toBeUndefined();
+  });
+
+  test('has no evidence about history that was not measured', () => {
+    expect(first(facts(1800, 1790, { compactor: 'kubernetes' })).evidence!.join()).not.toContain('history');
   });
 
   test('is raised only after a compaction if the history may fill it', () => {

@@ -2,7 +2,7 @@
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { keepsFreePages } from '../../maintenance/planner/free-pages.ts';
 import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
-import { largestText } from '../../maintenance/planner/live-data.ts';
+import { historyBytesOf, largestText } from '../../maintenance/planner/live-data.ts';
 import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
 import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
@@ -128,17 +128,25 @@ export function forecastText({ forecast, state }: Pick<QuotaFacts, 'forecast' | 
   return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
 }
 
-function evidenceOf({ name }: MemberState, { free, history }: ReclaimableSpace, facts: QuotaFacts): string[] {
+function evidenceOf(member: MemberState, { free }: ReclaimableSpace, facts: QuotaFacts): string[] {
+  const { name } = member;
   const { plan, maintained, policy, writer } = facts;
   const obstacle = maintained && !plan.complete ? plan.refusals[0] : undefined;
   return [
     forecastText(facts),
     `a defragmentation of ${name} frees ${free < policy.minGain ? 'only ' : ''}${formatBytes(free)}`,
-    history === undefined ? undefined : `a compaction can free up to ${formatBytes(history)} of history`,
+    historyText(member, facts),
     contentsText(facts),
     writer,
     obstacle && `maintenance cannot continue: ${obstacle.message}`,
   ].filter((sentence) => sentence !== undefined);
+}
+
+function historyText({ dbSizeInUse }: MemberState, { contents, state: { live, nowMs } }: QuotaFacts): string | undefined {
+  const measured = historyBytesOf(dbSizeInUse, live);
+  if (measured !== undefined) return `a compaction can free up to ${formatBytes(measured)} of history`;
+  if (contents === undefined) return undefined;
+  return `the backup from ${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago has ${formatBytes(contents.historyBytes)} of history`;
 }
 
 /** The backup lacks keys that were written after it, so the sentence states its age. */

@@ -2,7 +2,7 @@
 import { freeBytes, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { QuotaFacts } from './types.ts';
-import { storedBytesOf } from '../../maintenance/planner/live-data.ts';
+import { historyBytesOf } from '../../maintenance/planner/live-data.ts';
 
 /** MaxQuotaBytes in etcd's server/storage/quota.go, and "System limits" in its documentation. */
 export const RECOMMENDED_QUOTA = 8 * 1024 ** 3;
@@ -33,13 +33,15 @@ export function reclaimableOf(
   };
 }
 
-/** Kubernetes compacts every five minutes, so little history is left to remove. */
+/** A backup lacks what was written after it, so the live keys come first. */
 function historyOf(
   { dbSizeInUse }: MemberState,
   { contents, compactor, state: { live } }: Pick<QuotaFacts, 'state' | 'contents' | 'compactor'>,
 ): number | undefined {
+  const measured = historyBytesOf(dbSizeInUse, live);
+  if (measured !== undefined) return measured;
+  // Kubernetes compacts every five minutes. Its history is assumed to be small, which is never shown as a measurement.
   if (compactor === 'kubernetes') return 0;
-  if (live?.whole === true) return Math.max(0, dbSizeInUse - storedBytesOf(live));
   return contents === undefined ? undefined : Math.min(contents.historyBytes, dbSizeInUse);
 }
 

@@ -76,6 +76,11 @@ function commonQuota(current: number, history: number, { state, policy }: QuotaF
 /** Without a daemon, the age of revisions is unknown, so retention is by count. With large values, a few revisions can fill a database. */
 const KEPT_REVISIONS = [10_000, 1_000, 100, 10];
 
+/** A compaction must remove at least this share of the revisions, because the newest ones are often the large ones. */
+const MIN_REMOVED_SHARE = 0.5;
+/** With a small quota, less than `maintenance.minGain` matters too. */
+const NOTABLE_QUOTA_SHARE = 0.1;
+
 /** Selects the members that are near their quota. Others would be blocked for no benefit. */
 function defragmentation({ id }: MemberState, { state, policy }: QuotaFacts): ManualWork {
   const due = state.members.filter((member) => member.id === id || (member.reachable && isNearQuota(sizesOf(member), policy)));
@@ -89,11 +94,14 @@ function reclaimSteps(member: MemberState, { free, history }: ReclaimableSpace, 
   const { state, policy } = facts;
   const { name } = member;
   const rolling = defragmentation(member, facts);
-  const isWorthwhile = (bytes: number): boolean => bytes >= policy.minGain || isRelievedByDefrag(sizesOf(member), policy);
+  const minGain = Math.min(policy.minGain, NOTABLE_QUOTA_SHARE * (member.quota.bytes ?? Infinity));
+  const revisionsNow = Number(state.revision - (state.compactRevision ?? 0n));
+  const keptRevisions = KEPT_REVISIONS.filter((kept) => kept <= (1 - MIN_REMOVED_SHARE) * revisionsNow);
+  const isWorthwhile = (bytes: number): boolean => bytes >= minGain || isRelievedByDefrag(sizesOf(member), policy);
   const step = (work: ManualWork, title: string): WardenStep[] =>
     hasEffect(work, state, policy) ? [{ title, args: argsOf(work, state) }] : [];
   const compaction = (title: string): WardenStep[] =>
-    KEPT_REVISIONS.map((revisions) => step({ kind: 'compact', keep: { revisions }, yes: true }, title)).find(({ length }) => length > 0) ??
+    keptRevisions.map((revisions) => step({ kind: 'compact', keep: { revisions }, yes: true }, title)).find(({ length }) => length > 0) ??
     [];
   if (history === undefined) {
     const compacted = compaction('compact the history');
@@ -101,7 +109,7 @@ function reclaimSteps(member: MemberState, { free, history }: ReclaimableSpace, 
     return isWorthwhile(free) ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free)}`) : [];
   }
   return [
-    ...(history >= policy.minGain ? compaction(`compact the history: it frees up to ${formatBytes(history)} inside the file`) : []),
+    ...(history >= minGain ? compaction(`compact the history: it frees up to ${formatBytes(history)} inside the file`) : []),
     ...(isWorthwhile(free + history)
       ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free + history)}`)
       : []),

@@ -133,7 +133,8 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
       const leader = await readActiveDaemon(signal);
       const alarm = code === 'no-space' ? 'NOSPACE' : 'CORRUPT';
       // acquire() read the key before it requested a lease, so no other process holds the lock.
-      const reason = `${alarm} is active, so etcd grants no leases; no process holds the lock, active daemon: ${leader ?? 'none'}`;
+      const daemon = leader === undefined ? '' : `, active daemon: ${leader}`;
+      const reason = `${alarm} is active, so etcd grants no leases; no process holds the lock${daemon}`;
       return { outcome: 'unavailable', reason, code, elected: leader };
     } catch (error) {
       if (!(error instanceof WardenError) || signal?.aborted === true) throw error;

@@ -41,7 +41,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
     announced = true;
     settled.resolve();
     if (!changed) return;
-    logger.info({ ...next }, 'leadership');
+    logger.debug({ ...next }, 'leadership');
     for (const listener of listeners) listener(next);
   }
 

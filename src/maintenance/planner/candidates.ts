@@ -95,7 +95,7 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
   const text = near
     ? `${name} uses ${shareText(quotaShareOf(sizes))} of its quota of ${formatBytes(sizes.quotaBytes!)}`
     : `${name} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
-  if (!near && !isFragmented(sizes, policy)) return refused('not-needed', `${text}: no threshold is crossed`, { member: name });
+  if (!near && !isFragmented(sizes, policy)) return refused('not-needed', `${text}, which needs no defragmentation`, { member: name });
   if (isAboutToRaiseNoSpace(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
   if (cannotWait(member, state, policy)) return `${text}: its file is about to reach the quota`;
   if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;

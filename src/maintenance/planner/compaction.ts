@@ -49,7 +49,7 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
     // If nothing is older, the request is fulfilled: a nightly cron job must not fail.
     return { checks: [...gates, ...kubernetes, check], reasons: [check], complete: target.rule === 'keeps-everything' };
   }
-  return compact(target.revision, `requested: keep ${keepText(keep)}`, [...gates, ...kubernetes]);
+  return compact(target.revision, `keeps ${keepText(keep)}, as requested`, [...gates, ...kubernetes]);
 }
 
 /**

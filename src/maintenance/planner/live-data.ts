@@ -21,6 +21,12 @@ export function leastBytesOf({ storedBytes = 0, bytes }: LiveData): number {
   return Math.max(bytes, Math.round(storedBytes * (1 - ESTIMATE_TOLERANCE)));
 }
 
+/** Returns the bytes in use that are not live data, or undefined if too few keys were read to estimate that. */
+export function historyBytesOf(inUseBytes: number, live: ClusterState['live']): number | undefined {
+  if (live === undefined || (!live.whole && live.estimatedBytes === undefined)) return undefined;
+  return Math.max(0, inUseBytes - storedBytesOf(live));
+}
+
 export function hasNoHistory({ revision, compactRevision = 0n }: ClusterState): boolean {
   return revision <= compactRevision;
 }
@@ -97,9 +103,7 @@ function sizeOf({ bytes, whole }: LiveData): string {
 export function contentText({ live, members, revision, compactRevision, marks, nowMs }: ClusterState): string | undefined {
   if (live === undefined) return undefined;
   const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));
-  const stored = Math.min(inUse, storedBytesOf(live));
-  const pages = stored > live.bytes ? ` in about ${formatBytes(stored)} of pages` : '';
-  const used = `${formatBytes(inUse)} are in use: ${sizeOf(live)} live (${count(live.keys, 'key')})${pages}`;
+  const used = `${formatBytes(inUse)} are in use: ${storedSizeOf(live)} of live data (${count(live.keys, 'key')})`;
   const first = compactRevision ?? 0n;
   const changes = revision - (first > 1n ? first : 1n);
   if (changes <= 0n) return `${used}, and no history`;
@@ -111,7 +115,7 @@ export function contentText({ live, members, revision, compactRevision, marks, n
       : since !== undefined
         ? `more than ${formatDurationShort(nowMs - since.timeMs)} old`
         : 'age unknown';
-  const isKnown = live.whole || live.estimatedBytes !== undefined;
-  const history = isKnown ? `about ${formatBytes(inUse - stored)} of history` : 'an unknown amount of history';
+  const historyBytes = historyBytesOf(inUse, live);
+  const history = historyBytes === undefined ? 'an unknown amount of history' : `about ${formatBytes(historyBytes)} of history`;
   return `${used}, and ${history} (${count(changes, 'revision')}, ${age})`;
 }

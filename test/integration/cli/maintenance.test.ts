@@ -112,7 +112,7 @@ describe('three members', () => {
     expect(BigInt(action!.revision!)).toBeLessThan(revision);
     const again = await warden(cluster, ['compact', '--keep', '1000']);
     expect(again.code).toBe(0);
-    expect(again.printed.join('\n')).toMatch(/nothing to do\nskipped \(keeps-everything\)/);
+    expect(again.printed.join('\n')).toMatch(/nothing to do\nskipped: there is no history/);
     const unknown = await warden(cluster, ['compact', '--keep', '1h', '--json']);
     expect({ code: unknown.code, rules: unknown.json().plan.refusals.map(({ rule }) => rule) }).toEqual({
       code: 14,
@@ -284,7 +284,7 @@ describe('one member', () => {
   });
 
   test('disarm clears a stale alarm, and only after confirmation', async () => {
-    expect((await warden(single, ['disarm', '--yes'])).printed.join('\n')).toMatch(/nothing to do\nskipped \(not-armed\)/);
+    expect((await warden(single, ['disarm', '--yes'])).printed.join('\n')).toMatch(/nothing to do\nskipped: .*NOSPACE/);
     await single.raiseAlarm('NOSPACE', single.members[0]!);
     expect((await warden(single, ['disarm', '--yes', '--json'])).json()).toMatchObject({
       outcome: 'done',
