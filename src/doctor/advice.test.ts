@@ -7,7 +7,6 @@ import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps } from './advice.ts';
 import { evaluateMembers } from './members/evaluate.ts';
 import { outageFinding } from './assessment/outage.ts';
-import { isClusterDown } from './unreachable-cluster.ts';
 import type { Finding } from './types.ts';
 import type { AdviceFacts } from './advice/types.ts';
 
@@ -131,7 +130,6 @@ test('if the backups of the only voter are suspect, it is restored, because it c
 test('if authentication fails because quorum is lost, the members are started', () => {
   const endpoints = ['10.0.0.1:2379', '10.0.0.2:2379', '10.0.0.3:2379'];
   const error = new WardenError('login-needs-quorum', 'user root cannot authenticate: request timed out');
-  expect(isClusterDown(error)).toBe(true);
   const finding = outageFinding({ endpoints }, error);
   expect(finding).toEqual({
     code: 'no-quorum',
@@ -142,7 +140,6 @@ test('if authentication fails because quorum is lost, the members are started', 
     title: 'start etcd',
     why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
-  expect(isClusterDown(new WardenError('login-failed', 'etcd rejects the password'))).toBe(false);
 });
 
 test('an endpoint that belongs to no member gets a step too', () => {
@@ -161,9 +158,10 @@ test('after the member with the wrong data was replaced, a backup compares the m
 
 test('no backup is advised if it would fail because etcd-warden cannot connect to the members', () => {
   const unreachable = new WardenError('login-failed', 'etcd rejects the password', { hint: 'correct `auth`' });
-  const [step, ...others] = nextSteps(advise([{ code: 'no-backup', measured: 'there is none' }], { ...FACTS, unreachable }));
+  const findings: Finding[] = [outageFinding(FACTS, unreachable), { code: 'no-backup', measured: 'there is none' }];
+  const [step, ...others] = nextSteps(advise(findings, { ...FACTS, view: undefined }));
   expect(others).toEqual([]);
-  expect(step).toMatchObject({ why: 'etcd rejects the password', notes: ['correct `auth`'], commands: [], decision: true });
+  expect(step).toMatchObject({ title: 'correct `auth`', why: 'etcd rejects the password', commands: [], decision: true });
 });
 
 test('a restored cluster is accepted with one command', () => {

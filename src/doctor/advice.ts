@@ -2,7 +2,7 @@
  * Decides what the operator should do next, and in which order. `doctor`, `status`, the status page, /readyz and
  * notifications show these steps. The planners are consulted first, so that no printed command is refused. Pure.
  */
-import { WardenError } from '../errors.ts';
+import { CERTIFICATE_FAULT_CODES } from '../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
 import { LEADERSHIP_FINDINGS } from '../telemetry/findings/leadership.ts';
 import { QUOTA_FINDINGS } from '../telemetry/findings/quota.ts';
@@ -11,19 +11,17 @@ import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
 import { disputeSteps } from './advice/dispute.ts';
-import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
+import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps, unreachableSteps } from './advice/members.ts';
 import { leftBehindSteps, suspectSteps } from './advice/recover.ts';
 import { diskSteps, spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
+import { isOutage } from './assessment/outage.ts';
 import type { Finding } from './types.ts';
 
-const backupSteps: Adviser = ({ measured }, { warden, unreachable }) => {
-  if (unreachable === undefined) return [{ title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' }];
-  const notes = unreachable instanceof WardenError && unreachable.hint !== undefined ? [unreachable.hint] : [];
-  const title = 'fix the settings that etcd-warden uses to connect to the members, then take a backup';
-  return [{ title, why: unreachable.message, commands: [], notes, decision: true }];
-};
+const backupSteps: Adviser = ({ measured }, { warden }) => [
+  { title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' },
+];
 
 const acceptSteps: Adviser = (_, { warden }) => [
   {
@@ -39,6 +37,7 @@ const acceptSteps: Adviser = (_, { warden }) => [
 /** Findings that are not listed here provide their own steps. */
 const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-quorum': quorumSteps,
+  'cluster-unreachable': unreachableSteps,
   'cluster-disputed': disputeSteps,
   'foreign-member': foreignMemberSteps,
   'corrupt-alarm': dataSteps,
@@ -64,20 +63,21 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
 /** The most urgent codes come first. While any of them is present, the steps of all other findings can wait. */
 const URGENT: readonly (readonly FindingCode[])[] = [
   // Certificate problems can be the reason why members cannot connect to each other.
-  ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'],
+  CERTIFICATE_FAULT_CODES,
   // The steps for an outage start or restart members.
-  ['cluster-disputed', 'force-new-cluster-set', 'no-quorum'],
+  ['cluster-disputed', 'force-new-cluster-set', 'cluster-unreachable', 'no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
   ['writes-left-behind'],
   ['defrag-paused', 'no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],
   [
     'backups-hidden',
-    'no-backup',
-    'too-old',
     'store-missing',
     'store-hangs',
     'store-refuses',
+    'backups-unknown',
+    'no-backup',
+    'too-old',
     'newest-suspect',
     'verification-failed',
     'changes-broken',
@@ -92,25 +92,20 @@ const NEEDS_QUORUM: ReadonlySet<string> = new Set(
   [LEADERSHIP_FINDINGS, QUOTA_FINDINGS, UPGRADE_FINDINGS].flatMap((table) => Object.keys(table)),
 );
 
-/** Whether the cluster has lost quorum, and so accepts no writes until enough members are back. */
-export function hasLostQuorum(findings: readonly Finding[]): boolean {
-  return findings.some(({ code }) => code === 'no-quorum');
-}
-
 /**
  * Attaches to each finding the steps that apply to the current state of this cluster.
- * @param quorumLost whether any finding, including one of another check, reports lost quorum
+ * @param hasOutage whether any finding, including one of another check, reports an outage
  */
-export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumLost = hasLostQuorum(findings)): Finding[] {
+export function advise(findings: readonly Finding[], facts: AdviceFacts, hasOutage = findings.some(isOutage)): Finding[] {
   return findings
-    .filter(({ code }) => !quorumLost || code === 'no-space' || !NEEDS_QUORUM.has(code))
+    .filter(({ code }) => !hasOutage || code === 'no-space' || !NEEDS_QUORUM.has(code))
     .map((finding) => {
       // The flags of this host do not fit a step on another host.
       const complete = (step: Step): Step => (step.where === undefined ? withCommands(step, facts.complete) : step);
       if (finding.role !== undefined) return { ...finding, steps: finding.steps?.map(complete) ?? [] };
-      if (finding.isFinal === true && (!quorumLost || FINDINGS[finding.code].verdict === 'bad'))
+      if (finding.isFinal === true && (!hasOutage || FINDINGS[finding.code].verdict === 'bad'))
         return { ...finding, steps: finding.steps?.map(complete) ?? [] };
-      if (quorumLost && !OUTAGE_CODES.has(finding.code)) return { ...finding, steps: [] };
+      if (hasOutage && !OUTAGE_CODES.has(finding.code)) return { ...finding, steps: [] };
       const steps = ADVISERS[finding.code]?.(finding, facts) ?? finding.steps ?? [];
       const advised = withPodAdvice({ ...finding, steps }, facts);
       return { ...advised, steps: advised.steps?.map((step) => withCommands(step, (line) => facts.complete(line))) ?? [] };
@@ -124,7 +119,7 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumL
 export function nextSteps(findings: readonly Finding[]): Step[] {
   // While two clusters run, nothing else is repaired: not even a lost quorum.
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
-  const codes = hasLostQuorum(findings) ? [...OUTAGE_CODES] : URGENT.flat();
+  const codes = findings.some(isOutage) ? [...OUTAGE_CODES] : URGENT.flat();
   const causes = findings.filter(({ role }) => role === 'cause');
   // Its steps include the acceptance, after the way back.
   const isBehind = findings.some(({ code }) => code === 'writes-left-behind');

@@ -9,7 +9,7 @@ import { probeHealth } from '../etcd/cluster/write-probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { statusesOf } from '../etcd/cluster/cluster-view.ts';
 import { reportMaintenance, type MaintenanceReport } from '../maintenance/status.ts';
-import { advise, hasLostQuorum, nextSteps } from './advice.ts';
+import { advise, nextSteps } from './advice.ts';
 import { collectAdviceFacts, collectBackupFacts, collectDataFacts } from './advice/facts.ts';
 import { checkForRollback } from './backups/left-behind.ts';
 import { backups } from './checks/backups.ts';
@@ -29,6 +29,7 @@ import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { assessStored } from '../backup/succession/with-catalog.ts';
 import type { SuccessionState } from '../backup/succession/types.ts';
 import { assessChecks } from './assessment/assess.ts';
+import { isOutage } from './assessment/outage.ts';
 
 const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
 
@@ -124,7 +125,7 @@ async function withAdvice(reports: readonly CheckReport[], checkContext: CheckCo
   const known = { ...(await collectBackupFacts(checkContext)), ...(await collectDataFacts(checkContext, findings)) };
   const facts = await collectAdviceFacts(checkContext, findings, known);
   const checks = reports.map((report): CheckReport => {
-    const advised = advise(report.findings, facts, hasLostQuorum(findings));
+    const advised = advise(report.findings, facts, findings.some(isOutage));
     // Findings that were dropped for lack of quorum cannot be evaluated now.
     const verdict = advised.length === report.findings.length ? report.verdict : worst([...advised.map(verdictOf), 'unknown']);
     return { ...report, verdict, findings: advised };

@@ -1,7 +1,7 @@
 /** What the doctor can still report when no member responds. A cluster that is down is unhealthy, and its backups matter most now. */
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
+import { probeFailureOf } from '../etcd/error-causes.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { checkConfiguredCertificates } from './checks/certificates.ts';
 import { findLocalMembers } from './local-members.ts';
@@ -27,22 +27,15 @@ export function emptyView(cluster: string): ClusterView {
   };
 }
 
-/** Whether a probe error means that the cluster is down, rather than that etcd-warden is misconfigured. */
-export function isClusterDown(error: Error): boolean {
-  // Other errors, such as a rejected password, indicate that etcd-warden is misconfigured.
-  return error instanceof WardenError && NO_QUORUM_CODES.has(error.code);
-}
-
-/** The findings that `status` can report after a failed probe. The list is empty if the error itself explains everything. */
+/** The findings that `status` can report after a failed probe. */
 export async function diagnoseProbeError(
   cluster: ClusterConfig,
   error: Error,
   context: Parameters<typeof checkConfiguredCertificates>[1],
 ): Promise<readonly Finding[]> {
-  if (isClusterDown(error)) return [outageFinding(cluster, error)];
   const isTlsFailure = error instanceof WardenError && error.code === 'tls-failed';
   const certificates = isTlsFailure ? await checkConfiguredCertificates(cluster, context) : undefined;
-  return certificates?.locksOut === true ? certificates.findings : [];
+  return certificates?.locksOut === true ? certificates.findings : [outageFinding(cluster, error)];
 }
 
 /**
@@ -57,7 +50,7 @@ export async function checkUnreachableCluster(
   isKnownDown = false,
 ): Promise<CheckReport[]> {
   const code = error instanceof WardenError ? error.code : '';
-  if (!isKnownDown && !isClusterDown(error) && code !== 'tls-failed') throw error;
+  if (!isKnownDown && probeFailureOf(error) === 'rejected' && code !== 'tls-failed') throw error;
   const { locksOut, ...certificates } = await checkConfiguredCertificates(checkContext.cluster, checkContext.context);
   // If etcd-warden's own CA or certificate file is wrong, the members may be healthy.
   if (!isKnownDown && code === 'tls-failed' && !locksOut) throw error;

@@ -52,13 +52,23 @@ export function includesTimeout(error: unknown): boolean {
   return chainOf(error).some((each) => each instanceof WardenError && each.code === 'timeout');
 }
 
+/**
+ * Tells what a probe that reached no member shows about the cluster. Only `down` says anything about etcd's health.
+ * - `down`: nothing listens at the endpoints, or the members do not serve requests.
+ * - `cut-off`: no packet of this host arrives.
+ * - `rejected`: a certificate, a password, a permission or a setting is wrong.
+ */
+export function probeFailureOf(error: Error): 'down' | 'cut-off' | 'rejected' {
+  if (!NO_QUORUM_CODES.has(errorDetails(error).code)) return 'rejected';
+  return isCutOff(error instanceof EndpointsError ? error.failures : [error]) ? 'cut-off' : 'down';
+}
+
 /** Whether no endpoint responded or refused the connection: the names do not resolve, or the packets do not arrive. */
-export function isCutOff(error: unknown): boolean {
-  const failures = error instanceof EndpointsError ? error.failures : [error];
+export function isCutOff(failures: readonly Error[]): boolean {
   return failures.every((one) =>
     one instanceof ConnectionError
       ? one.failure === 'dropped'
-      : /Name resolution failed|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH/.test(upstreamMessage(one)),
+      : /Name resolution failed|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|connect (EPERM|EACCES)/.test(upstreamMessage(one)),
   );
 }
 

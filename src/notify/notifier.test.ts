@@ -61,6 +61,21 @@ function notifier(notify = config('webhook')) {
   };
 }
 
+test('a problem that cannot be checked is neither resolved nor repeated until it can be checked again', async () => {
+  const { pass } = notifier();
+  const unreachable = failed({ code: 'cluster-unreachable', masks: ['member-down'] });
+  expect(await pass(5 * MINUTE, [failed({ code: 'member-down' })])).toEqual(['webhook: prod member-down']);
+  expect(await pass(25 * HOUR, [unreachable])).toEqual(['webhook: prod cluster-unreachable', 'webhook: prod cluster-unreachable']);
+  expect(await pass(5 * MINUTE, [])).toEqual(['webhook: resolved prod cluster-unreachable, resolved prod member-down']);
+});
+
+test('a cause precedes its symptom in a notification, even if the symptom was found first', async () => {
+  const { pass } = notifier();
+  await pass(MINUTE / 2, [failed()]);
+  await pass(MINUTE / 2, [failed({ code: 'cause' }), failed()]);
+  expect(await pass(MINUTE / 2, [failed({ code: 'cause', urgent: true }), failed()])).toEqual(['webhook: prod cause, prod backup-failed']);
+});
+
 describe('the notifier', () => {
   test('sends a problem once after a minute, and once when it is resolved', async () => {
     const { pass } = notifier();

@@ -35,6 +35,8 @@ interface Problem {
   readonly sinceMs: number;
   readonly beganMs: number;
   endedMs: number | undefined;
+  /** It cannot be checked now, so it is neither repeated nor resolved. */
+  isMasked?: boolean;
 }
 
 interface ReceiverState {
@@ -51,7 +53,7 @@ interface ReceiverState {
 
 export class Notifier {
   readonly #ports: NotifierPorts;
-  readonly #problems = new Map<string, Problem>();
+  #problems = new Map<string, Problem>();
   #receivers = new Map<string, ReceiverState>();
   #config: Config['notify'];
 
@@ -98,15 +100,20 @@ export class Notifier {
       } else {
         problem.condition = condition;
         problem.endedMs = undefined;
+        problem.isMasked = false;
       }
     }
     const receivers = [...this.#receivers.values()];
     for (const [key, problem] of this.#problems) {
       if (current.has(key)) continue;
-      problem.endedMs ??= atMs;
+      problem.isMasked = isMasked(problem.condition, conditions);
+      problem.endedMs = problem.isMasked ? undefined : (problem.endedMs ?? atMs);
       if (!isOurs(problem.condition)) for (const { sent } of receivers) sent.delete(key);
       if (!receivers.some(({ sent }) => sent.has(key))) this.#problems.delete(key);
     }
+    // The conditions list causes before their symptoms, and a notification keeps that order.
+    const ordered = [...current.keys()].map((key) => [key, this.#problems.get(key)!] as const);
+    this.#problems = new Map([...ordered, ...this.#problems]);
     for (const state of receivers) if (!state.busy && atMs >= state.notBeforeMs) void this.#send(state, atMs);
   }
 
@@ -114,7 +121,8 @@ export class Notifier {
     const { afterMs, repeatMs } = this.#config;
     const everyMs = receiver.kind === 'alertmanager' ? ALERT_TTL_MS / 3 : repeatMs;
     const due = new Map<string, Notice>();
-    for (const [key, { condition, sinceMs, beganMs, endedMs }] of this.#problems) {
+    for (const [key, { condition, sinceMs, beganMs, endedMs, isMasked: isUnknown }] of this.#problems) {
+      if (isUnknown === true) continue;
       const sentMs = sent.get(key);
       const resolved = endedMs !== undefined;
       const waitMs = condition.urgent === true ? 0 : condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs;
@@ -154,6 +162,11 @@ export class Notifier {
       state.busy = false;
     }
   }
+}
+
+/** Whether a current condition keeps this problem from being checked. */
+export function isMasked({ cluster, code }: Pick<Condition, 'cluster' | 'code'>, conditions: readonly Condition[]): boolean {
+  return conditions.some((condition) => condition.cluster === cluster && condition.masks?.includes(code) === true);
 }
 
 /** Joins conditions with the same code, for example two missing stores of one cluster. */

@@ -14,6 +14,8 @@ export interface Condition {
   readonly transient?: true;
   /** The notification is sent at once. */
   readonly urgent?: true;
+  /** The codes of the cluster's problems that cannot be checked while this one lasts. Their absence resolves nothing. */
+  readonly masks?: readonly string[] | undefined;
 }
 
 export interface Notice extends Condition {

@@ -216,7 +216,7 @@ export const METRICS = {
     ['cluster', 'state'],
     'state: reachable, unreachable, unknown',
   ),
-  etcd_warden_etcd_quorum: gauge('1 while a reachable member reports a leader.', CLUSTER),
+  etcd_warden_etcd_quorum: gauge('1 while a reachable member reports a leader. It is also 0 while no member can be queried.', CLUSTER),
   etcd_warden_etcd_db_size_bytes: gauge('Size of the largest database file among the reachable members.', CLUSTER),
   etcd_warden_etcd_db_in_use_bytes: gauge('Bytes in use in the largest database file.', CLUSTER),
   etcd_warden_etcd_quota_bytes: gauge(

@@ -109,6 +109,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdWardenNoBackup: { fires: { [AGE]: `7200${LONG}` }, quiet: { [AGE]: `7200${LONG}`, [LAST]: '0+60x4500' } },
   EtcdWardenBackupsLost: { at: '0m', ...gauge('etcd_warden_finding', `${C},code="backups-lost",verdict="warn"`, 1, 0) },
   EtcdWardenNoQuorum: gauge('etcd_warden_finding', `${C},code="no-quorum",verdict="bad"`, 1, 0),
+  EtcdWardenClusterUnreachable: gauge('etcd_warden_finding', `${C},code="cluster-unreachable",verdict="bad"`, 1, 0),
+  EtcdWardenBackupsUnknown: gauge('etcd_warden_finding', `${C},code="backups-unknown",verdict="bad"`, 1, 0),
   EtcdWardenBackupsFail: gauge('etcd_warden_backup_consecutive_failures', C, 3, 2),
   EtcdWardenBackupUnproved: {
     at: '60h',

@@ -47,11 +47,20 @@ export const BACKUP_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenNoBackup',
       finding: 'no-backup',
-      expr: `max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${LAST_SUCCESS_TIME}`,
+      expr: `max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${LAST_SUCCESS_TIME} unless on (cluster) ${reported('backups-unknown')} or on (cluster) ${reported('no-backup')}`,
       after: '1h',
       severity: 'critical',
       summary: 'There is no complete backup of {{ $labels.cluster }}',
       check: 'The daemon log, and `etcd-warden list`.',
+    },
+    {
+      name: 'EtcdWardenBackupsUnknown',
+      finding: 'backups-unknown',
+      expr: reported('backups-unknown'),
+      after: '15m',
+      severity: 'critical',
+      summary: 'etcd-warden cannot list the backups of {{ $labels.cluster }}',
+      check: '`/readyz`, or the daemon log, shows the error of each store.',
     },
     {
       name: 'EtcdWardenBackupsLost',

@@ -70,7 +70,7 @@ const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   ...keysOf(RECOVERY_FINDINGS),
   ...keysOf(QUOTA_FINDINGS),
   ...keysOf(CERTIFICATE_FINDINGS),
-  ...keysOf(BACKUP_FINDINGS).filter((code) => code !== 'store-refuses' && code !== 'writes-left-behind'),
+  ...keysOf(BACKUP_FINDINGS).filter((code) => !['store-refuses', 'root-role-missing', 'writes-left-behind'].includes(code)),
   // Other causes on a host accompany a member that is down, which has its alert.
   'recovery-unfinished',
   'release-loses-data',

@@ -41,7 +41,7 @@ export const ETCD_ALERTS: AlertGroup = {
       expr: `max by (job) (etcd_server_has_leader{${JOB}}) == 0 or count by (job) (up{${JOB}} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1 unless on (job) ${NOT_SCRAPED}`,
       after: '1m',
       severity: 'critical',
-      summary: '{{ $labels.job }} has no leader and accepts no writes',
+      summary: '{{ $labels.job }} has no leader and accepts no writes, or no member can be scraped',
       check: '`etcd-warden member list` shows which members are missing. It works without a leader.',
     },
     {
@@ -50,7 +50,7 @@ export const ETCD_ALERTS: AlertGroup = {
       expr: `sum by (job) (up{${JOB}}) < (count by (job) (up{${JOB}}) + 1) / 2 unless on (job) ${NOT_SCRAPED}`,
       after: '3m',
       severity: 'critical',
-      summary: 'Only {{ $value }} members of {{ $labels.job }} are up',
+      summary: 'Only {{ $value }} members of {{ $labels.job }} can be scraped',
       check: '`etcd-warden member list`, and the hosts of the missing members.',
     },
     {
@@ -59,7 +59,7 @@ export const ETCD_ALERTS: AlertGroup = {
       expr: `up{${JOB}} == 0 unless on (job) ${NOT_SCRAPED}`,
       after: '10m',
       severity: 'warning',
-      summary: '{{ $labels.instance }} of {{ $labels.job }} is down',
+      summary: '{{ $labels.instance }} of {{ $labels.job }} is down, or cannot be scraped',
       check: '`etcd-warden member list`: if the member is started, only Prometheus cannot reach it. Otherwise the etcd log on this host.',
     },
     {

@@ -10,12 +10,21 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenNoQuorum',
       finding: 'no-quorum',
-      // The alerts on etcd's own metrics are silent if etcd is not scraped, or if only the daemon cannot reach it.
+      // The alerts on etcd's own metrics are silent if etcd is not scraped.
       expr: reported('no-quorum'),
       after: '5m',
       severity: 'critical',
-      summary: '{{ $labels.cluster }} has no quorum, or etcd-warden cannot reach it',
+      summary: '{{ $labels.cluster }} has no quorum, or no member responds',
       check: "`etcd-warden doctor` on the daemon's host, and on the host of a member.",
+    },
+    {
+      name: 'EtcdWardenClusterUnreachable',
+      finding: 'cluster-unreachable',
+      expr: reported('cluster-unreachable'),
+      after: '5m',
+      severity: 'critical',
+      summary: 'etcd-warden cannot query {{ $labels.cluster }}, so it gets no backups; etcd may be healthy',
+      check: "`/readyz`, or `etcd-warden status` on the daemon's host, shows the error.",
     },
     {
       name: 'EtcdNoSpace',

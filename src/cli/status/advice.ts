@@ -10,12 +10,11 @@ import type { StatusFacts } from './gather.ts';
 
 export async function adviseStatus(
   findings: readonly Finding[],
-  { cluster, name, etcd, stores, host, maintenance }: StatusFacts,
+  { cluster, name, etcd, stores, maintenance }: StatusFacts,
   context: JobContext,
 ): Promise<{ readonly advised: readonly Finding[]; readonly steps: readonly Step[] }> {
   const view = etcd.kind === 'probed' ? etcd.view : emptyView(name);
   const listed = stores.kind === 'listed' ? stores : undefined;
-  const isUnexplained = etcd.kind === 'unreachable' && etcd.diagnosis.length === 0 && host.causes.length === 0;
   const getMaintenance = () => (maintenance instanceof Error ? Promise.reject(maintenance) : Promise.resolve(maintenance));
   const newest = await collectRecoveryFacts({ cluster, view, context }, findings, {
     catalog: listed?.catalog,
@@ -23,7 +22,6 @@ export async function adviseStatus(
   });
   const facts = await collectAdviceFacts({ cluster, view, context, maintenance: getMaintenance }, findings, {
     recorded: listed?.facts.disagreement,
-    unreachable: isUnexplained ? etcd.error : undefined,
     newestBackup: listed?.catalog.backups.findLast(isEligible)?.id,
     ...newest,
   });

@@ -17,7 +17,7 @@ import { evaluateSuccession } from '../../doctor/members/succession.ts';
 import { quotaFacts } from '../../doctor/quota/facts.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import type { Finding } from '../../doctor/types.ts';
-import { asError } from '../../errors.ts';
+import { asError, errorDetails } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { probeWrites } from '../../etcd/cluster/write-probe.ts';
@@ -91,6 +91,7 @@ export async function gatherStatus(invocation: StatusInvocation, cluster: Cluste
 export function clusterFactsOf({ cluster, etcd, stores, host, maintenance, forecast, stuck }: StatusFacts): ClusterFacts {
   const checked = [...stuck];
   if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
+  if (stores.kind === 'unreadable') checked.push(...unreadableFindings(stores.error));
   if (stores.kind === 'listed') checked.push(...stores.hidden, ...stores.leftBehind);
 
   const quota = maintenance instanceof Error ? undefined : quotaFacts(maintenance, cluster.maintenance, { by: 'operator', forecast });
@@ -98,6 +99,13 @@ export function clusterFactsOf({ cluster, etcd, stores, host, maintenance, forec
   // While the first backup is in progress, the advice to take one would be wrong.
   const backups = stores.kind === 'listed' && stores.firstSinceMs === undefined ? stores.facts : undefined;
   return { view: probed?.view, succession: probed?.succession, backups, quota, causes: host.causes, checked };
+}
+
+/** Without a store, or with empty ones, no listing has failed. */
+function unreadableFindings(error: Error): Finding[] {
+  const { code, message } = errorDetails(error);
+  if (code === 'usage' || code === 'nothing-found') return [];
+  return [{ code: code === 'store-missing' ? 'store-missing' : 'backups-unknown', measured: message }];
 }
 
 /** All parts share one probe and one listing, so that each member and each store is queried only once. */

@@ -87,7 +87,7 @@ export function protectionText(
     firstSinceMs !== undefined
       ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
       : latest === undefined
-        ? colored('red', `NOT PROTECTED: ${whyUnprotected(catalog)}`)
+        ? colored('red', unprotectedText(catalog))
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
             proved === undefined
@@ -99,6 +99,12 @@ export function protectionText(
           ],
     labelled('note', catalogNotes(catalog)),
   ];
+}
+
+function unprotectedText(catalog: Catalog): string {
+  const unlisted = catalog.unreachable.map(({ store }) => store);
+  if (unlisted.length === 0) return `NOT PROTECTED: ${whyUnprotected(catalog)}`;
+  return `BACKUPS UNKNOWN: ${unlisted.join(', ')} cannot be listed, and no other store has a usable backup`;
 }
 
 function whyUnprotected({ backups }: Catalog): string {

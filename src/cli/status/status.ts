@@ -40,7 +40,7 @@ function etcdFaults(assessment: Assessment, { etcd }: StatusFacts): Fault[] {
 }
 
 function storeFaults(assessment: Assessment, { stores, nowMs }: StatusFacts): Fault[] {
-  if (stores.kind === 'unreadable') return [{ codes: [], otherwise: unreadableText(stores.error) }];
+  if (stores.kind === 'unreadable') return [{ codes: ['store-missing', 'backups-unknown'], otherwise: unreadableText(stores.error) }];
   if (stores.kind === 'listed' && stores.firstSinceMs !== undefined) return [{ codes: [], otherwise: 'the first backup has not finished' }];
   return backupFaults(assessment, nowMs);
 }
@@ -93,5 +93,5 @@ function hasSchedule({ config, origins }: LoadedConfig, { name }: ClusterConfig)
 function unreadableText(error: Error): string {
   return error instanceof WardenError && error.code === 'usage'
     ? `${error.message}, so the backups are unknown (--cluster-only ignores them)`
-    : 'the stores cannot be read';
+    : 'the stores have no backup';
 }

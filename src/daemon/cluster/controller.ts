@@ -1,6 +1,6 @@
 /** Runs all scheduled work for one cluster, and monitors its members. */
 import type { ClusterConfig } from '../../config/types.ts';
-import type { RecordingFacts } from '../../doctor/assessment/facts.ts';
+import type { FailedProbe, RecordingFacts } from '../../doctor/assessment/facts.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
@@ -49,6 +49,7 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   /** Undefined without `changes.keep`. */
   readonly recording?: RecordingFacts | undefined;
   readonly observation: Observation | undefined;
+  readonly failedProbe?: FailedProbe | undefined;
   readonly forecast: QuotaForecast | undefined;
   /** Undefined before the first doctor run, and after a failed run. */
   readonly doctorRun: DoctorRun | undefined;
@@ -299,6 +300,7 @@ export class ClusterController {
       drills: this.#drills.status(),
       recording: this.#recording.status(),
       observation: this.#observer.observation,
+      failedProbe: this.#observer.failedProbe,
       forecast: this.#observer.forecast,
       doctorRun: this.#doctorRuns.last,
       leaderChanges: this.#leaders.counts(),

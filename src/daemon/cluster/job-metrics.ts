@@ -107,7 +107,11 @@ export function recordPrune(metrics: Metrics, cluster: string, lines: readonly P
 export function recordInventory(metrics: Metrics, cluster: string, inventory: BackupInventory, newestCompleteMs: number | undefined): void {
   const { backups, stores, verification, newest, proof, unaccepted } = inventory;
   recordLastSuccess(metrics, { cluster, store: '' }, newestCompleteMs);
-  for (const state of ['complete', 'partial', 'damaged'] as const) metrics.set('etcd_warden_backups', { cluster, state }, backups[state]);
+  const isAnyStoreListed = stores.some(({ error }) => error === undefined);
+  for (const state of ['complete', 'partial', 'damaged'] as const) {
+    if (isAnyStoreListed) metrics.set('etcd_warden_backups', { cluster, state }, backups[state]);
+    else metrics.remove('etcd_warden_backups', { cluster, state });
+  }
   for (const { store, newestVerifiedMs, missing, error, backups: count = 0, bytes = 0, waiting = 0, oldestMs } of stores) {
     metrics.set('etcd_warden_store_reachable', { cluster, store }, error === undefined ? 1 : 0);
     if (error !== undefined) continue;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, maintenanceConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberOf, clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import { WardenError } from '../../errors.ts';
 import type { ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
 import type { ReadQuota } from './quota-cache.ts';
@@ -160,6 +161,20 @@ describe('the cluster observer', () => {
     expect(await reportsNoQuorum(60_000)).toBe(true);
     quorum = true;
     expect(await reportsNoQuorum(60_000)).toBe(false);
+  });
+
+  test('reports a rejection at once, and a stopped etcd once a restart would have finished, even if it has never responded', async () => {
+    let error = new WardenError('login-failed', 'etcd rejects the password');
+    const { look: probe, it, clock } = createObserver(() => Promise.reject(error));
+    await probe();
+    expect(it.failedProbe?.error).toBe(error);
+
+    error = new WardenError('unreachable', 'connect ECONNREFUSED');
+    await probe();
+    expect(it.failedProbe).toBeUndefined();
+    await clock.advance(60_000);
+    await probe();
+    expect(it.failedProbe?.error).toBe(error);
   });
 
   test('keeps the alarms while no member responds', async () => {

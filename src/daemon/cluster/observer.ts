@@ -1,8 +1,9 @@
 /** Probes an etcd cluster at least once a minute, for metrics, readiness, the API and maintenance. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { asError } from '../../errors.ts';
-import { isCutOff } from '../../etcd/error-causes.ts';
-import { isUnknown } from '../../etcd/cluster/presence.ts';
+import type { FailedProbe } from '../../doctor/assessment/facts.ts';
+import { asError, errorDetails } from '../../errors.ts';
+import { probeFailureOf } from '../../etcd/error-causes.ts';
+import { isRejection, isUnknown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
 import { knownQuorum } from '../../etcd/cluster/quorum.ts';
@@ -42,10 +43,8 @@ export interface ClusterSignals {
   readonly outOfRoom?: { readonly fileBytesPerSecond: number };
   /** The IDs of the members that respond. */
   readonly reachable: readonly string[];
-  /** There has been no quorum for longer than an election takes. */
+  /** No probe has found a quorum for longer than an election takes. */
   readonly noQuorum: boolean;
-  /** No packet of this host reaches any member, so the cluster may be healthy. */
-  readonly isCutOff?: true;
 }
 
 export interface MemberWithQuota {
@@ -101,7 +100,9 @@ export class Observer {
   #noQuorumSinceMs: number | undefined;
   #sampledMs = -Infinity;
   #samplesFailed = false;
-  #isCutOff = false;
+  /** Undefined if the last probe succeeded. */
+  #probeError: Error | undefined;
+  #failedProbe: FailedProbe | undefined;
   #divergence: Divergence | undefined;
 
   constructor(config: ClusterConfig, context: ObserverContext) {
@@ -117,6 +118,10 @@ export class Observer {
   /** Undefined if the last probe failed. */
   get observation(): Observation | undefined {
     return this.#observation;
+  }
+
+  get failedProbe(): FailedProbe | undefined {
+    return this.#failedProbe;
   }
 
   get forecast(): QuotaForecast | undefined {
@@ -172,12 +177,12 @@ export class Observer {
     const isQuorumLost = view === undefined || knownQuorum(view) === false;
     this.#noQuorumSinceMs = isQuorumLost ? (this.#noQuorumSinceMs ?? probedMs) : undefined;
     const noQuorum = probedMs - (this.#noQuorumSinceMs ?? Infinity) >= NO_QUORUM_MS;
+    this.#failedProbe = this.#reportableFailure(noQuorum);
     if (view === undefined) {
       this.#observation = undefined;
       // The alarms are probably still active.
       if (this.#signals === undefined) return;
-      const { isCutOff: _, ...last } = this.#signals;
-      onSignals((this.#signals = { ...last, reachable: [], noQuorum, ...(this.#isCutOff && { isCutOff: true }) }));
+      onSignals((this.#signals = { ...this.#signals, reachable: [], noQuorum }));
       return;
     }
     const members = await Promise.all(
@@ -224,17 +229,26 @@ export class Observer {
     return watched.some((voter) => isOutOfRoom(voter, fileBytesPerSecond, maintenance)) ? { fileBytesPerSecond } : undefined;
   }
 
+  /** A restart of etcd explains neither a rejection, nor endpoints that this host has never reached. */
+  #reportableFailure(hasLasted: boolean): FailedProbe | undefined {
+    const error = this.#probeError;
+    if (error === undefined) return undefined;
+    const wasNeverReached = probeFailureOf(error) === 'cut-off' && this.#signals === undefined;
+    return hasLasted || isRejection(errorDetails(error)) || wasNeverReached ? { endpoints: this.#config.endpoints, error } : undefined;
+  }
+
   async #observe(): Promise<ClusterView | undefined> {
     const { observe, logger, metrics, stopping } = this.#context;
     const cluster = this.#config.name;
     try {
       const view = await observe(this.#config, abortAfter(PROBE_TIMEOUT_MS, stopping));
+      this.#probeError = undefined;
       recordView(metrics, cluster, view);
       return view;
     } catch (error) {
       if (stopping.aborted) return undefined;
       logger.debug({ error: asError(error) }, 'the cluster does not respond');
-      this.#isCutOff = isCutOff(error);
+      this.#probeError = asError(error);
       metrics.set('etcd_warden_etcd_quorum', { cluster }, 0);
       metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
       return undefined;

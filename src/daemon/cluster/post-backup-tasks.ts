@@ -9,6 +9,7 @@ import { failedRemovalsOf } from '../../backup/shortcomings.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/time-window.ts';
+import type { Failure } from '../../doctor/backups/facts.ts';
 import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { StoreNote } from '../../store/types.ts';
@@ -22,6 +23,8 @@ import type { InventoryBackup, BackupInventory } from '../../backup/inventory/in
 export interface StoredBackups {
   /** The latest inventory of the stores. */
   readonly inventory: BackupInventory | undefined;
+  /** Why there is no inventory, if every attempt has failed. */
+  readonly listingError?: Failure | undefined;
   readonly newest: InventoryBackup | undefined;
   readonly newestComplete: InventoryBackup | undefined;
   /** The newest generation, if an operator has yet to accept it. */
@@ -366,7 +369,10 @@ export class PostBackupTasks {
   /** The whole job has failed, for example for lack of credentials. The last inventory must not pass for a current one. */
   #markStoresUnlisted(error: WardenError): void {
     const before = this.#stored.inventory;
-    if (before === undefined) return;
+    if (before === undefined) {
+      this.#stored = { ...this.#stored, listingError: errorDetails(error) };
+      return;
+    }
     const stores = before.stores.map((store) => ({ ...store, missing: 0, error: store.error ?? errorDetails(error) }));
     this.#stored = { ...this.#stored, inventory: { ...before, stores } };
     for (const { store } of stores) this.#context.metrics.set('etcd_warden_store_reachable', { cluster: this.#config.name, store }, 0);

@@ -23,6 +23,13 @@ describe('a problem that an earlier run has sent', () => {
     expect(planNotices({ ...facts, before, conditions: [] })).toMatchObject({ due: [{ code: problem.code, resolved: true }], after: [] });
   });
 
+  test('is not resolved by a run that could not check it', () => {
+    const blind: Condition = { ...problem, code: 'cluster-unreachable', masks: [problem.code] };
+    const { due, after } = planNotices({ ...facts, before, conditions: [blind] });
+    expect(due).toMatchObject([{ code: blind.code, resolved: false }]);
+    expect(after).toContainEqual(before[0]);
+  });
+
   test('keeps firing in Alertmanager until the next run', () => {
     const notices = planNotices({ ...facts, before, receiver: 'alertmanager' }).due.map((notice) => ({ ...notice, ttlMs: 2 * HOUR_MS }));
     const { body } = messageFor('alertmanager', notices, { url: 'http://alertmanager:9093', secret: undefined, nowMs: HOUR_MS });

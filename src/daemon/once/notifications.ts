@@ -4,7 +4,7 @@ import type { ClusterConfig, Receiver } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import type { Notice as MaintenanceNotice } from '../../maintenance/planner/types.ts';
-import { byKey } from '../../notify/notifier.ts';
+import { byKey, isMasked } from '../../notify/notifier.ts';
 import { send } from '../../notify/send.ts';
 import type { Condition, Notice } from '../../notify/types.ts';
 import type { FailedPart, PartName } from './parts.ts';
@@ -112,7 +112,11 @@ export function planNotices(facts: NoticeFacts): { readonly due: Notice[]; reado
     after.push({ receiver, code, severity, sinceMs, sentMs: nowMs });
   }
 
-  const cleared = before.filter((notice) => !conditions.some(({ code }) => code === notice.code));
+  const absent = before.filter((notice) => !conditions.some(({ code }) => code === notice.code));
+  const { masked = [], cleared = [] } = Object.groupBy(absent, ({ code }) =>
+    isMasked({ cluster, code }, conditions) ? 'masked' : 'cleared',
+  );
+  after.push(...masked);
   for (const { code, severity, sinceMs } of cleared)
     due.push({
       cluster,

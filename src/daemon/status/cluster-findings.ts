@@ -9,12 +9,12 @@ import { backupFactsOf } from '../cluster/backup-facts.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 
 export function assessStatus(status: ClusterStatus, nowMs: number, mode: MonitoringFacts['mode'] = 'confirmed'): Assessment {
-  const { backupsOff, observation, succession, maintenance, recording, doctorRun } = status;
+  const { backupsOff, observation, succession, maintenance, failedProbe, recording, doctorRun } = status;
   const doctorFindings = doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
   const facts = {
     backups: backupsOff === true ? undefined : backupFactsOf(status),
     view: observation?.view,
-    monitoring: { mode, maintenance, recording, doctorFindings },
+    monitoring: { mode, maintenance, failedProbe, recording, doctorFindings },
     succession,
     causes: doctorFindings.filter(({ role }) => role === 'cause'),
   };

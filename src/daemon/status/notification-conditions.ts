@@ -2,7 +2,12 @@
 import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport } from '../../http/types.ts';
 import type { Condition } from '../../notify/types.ts';
+import { CERTIFICATE_FINDINGS } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { LEADERSHIP_FINDINGS } from '../../telemetry/findings/leadership.ts';
+import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
+import { QUOTA_FINDINGS } from '../../telemetry/findings/quota.ts';
+import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { transientFindings } from './cluster-findings.ts';
@@ -12,6 +17,14 @@ const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 
 
 /** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
 const DELAYED_CODES: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
+
+const ETCD_CODES = [MEMBER_FINDINGS, QUOTA_FINDINGS, LEADERSHIP_FINDINGS, CERTIFICATE_FINDINGS, RECOVERY_FINDINGS].flatMap(Object.keys);
+
+/** What the daemon cannot check while it has the finding. */
+const MASKED_CODES: Readonly<Record<string, readonly string[] | undefined>> = {
+  'cluster-unreachable': ETCD_CODES,
+  'backups-unknown': ['no-backup', 'too-old', 'newest-suspect', 'verification-failed', 'changes-broken', 'generation-unaccepted'],
+} satisfies Partial<Record<FindingCode, readonly string[]>>;
 
 /**
  * @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness.
@@ -34,6 +47,7 @@ export function conditionsOf(
       severity: severityOf(code),
       text: message,
       steps: findings[cluster ?? '']?.find((finding) => finding.code === code)?.steps,
+      masks: MASKED_CODES[code],
       ...(DELAYED_CODES.has(code) ? { transient: true } : {}),
     }));
   const warnings = clusters.flatMap((status) => {

@@ -35,6 +35,15 @@ test('until the stores are listed, the daemon does not claim that there is no ba
   expect(reasons({})).toMatchObject([{ code: 'no-backup', message: 'there is no complete backup' }]);
 });
 
+test('a store that cannot be listed makes the backups unknown, not absent', () => {
+  const error = { code: 'store-denied', message: 'access was denied' };
+  const reasons = (part: Partial<ClusterStatus>): unknown => readiness([status(undefined, part)], FINE).reasons;
+  const unknown = [{ code: 'backups-unknown', message: expect.stringContaining('cannot be listed: access was denied') }];
+  const stores = [{ store: 'bucket', newestVerifiedMs: undefined, missing: 0, error }];
+  expect(reasons({ inventory: inventoryResult(undefined, { stores }) })).toMatchObject(unknown);
+  expect(reasons({ inventory: undefined, listingError: error })).toMatchObject(unknown);
+});
+
 describe('readiness and drills', () => {
   const DAY = 24 * HOUR;
   const nothing = { store: 'disk', firstMs: NOW - 20 * DAY, last: undefined, sound: undefined, failed: undefined };

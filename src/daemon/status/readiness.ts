@@ -100,10 +100,7 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
   const [found, configured] = [clusters.filter(({ isDiscovered }) => isDiscovered), clusters.filter(({ isDiscovered }) => !isDiscovered)];
   const parts = configured.map((status) => {
     const { cluster } = status;
-    const newestComplete = assessStatus(status, nowMs).backups?.newestComplete;
-    const none = status.backupsOff === true ? 'backups are off' : isListing(status) ? 'listing its backups' : 'no backup';
-    const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
-    return `${cluster}: ${age}${activity(status)}`;
+    return `${cluster}: ${backupText(status, nowMs)}${activity(status)}`;
   });
   if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : plural(found.length, 'cluster')}`);
   const ready = clusters.some(({ backupsOff }) => backupsOff === true) ? 'ready' : 'protected';
@@ -111,9 +108,17 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
 }
 
+function backupText(status: ClusterStatus, nowMs: number): string {
+  if (status.backupsOff === true) return 'backups are off';
+  if (isListing(status)) return 'listing its backups';
+  const { backups, findings } = assessStatus(status, nowMs);
+  if (backups?.newestComplete !== undefined) return `newest ${minutes(nowMs - backups.newestComplete.timeMs)} old`;
+  return findings.some(({ code }) => code === 'backups-unknown') ? 'its backups cannot be listed' : 'no backup';
+}
+
 /** Whether the stores have not been listed since the start, or since a reload changed them. */
-export function isListing({ inventory, newestComplete, backupsOff }: ClusterStatus): boolean {
-  return backupsOff !== true && inventory === undefined && newestComplete === undefined;
+export function isListing({ inventory, listingError, newestComplete, backupsOff }: ClusterStatus): boolean {
+  return backupsOff !== true && inventory === undefined && listingError === undefined && newestComplete === undefined;
 }
 
 /** Labels for the maintenance steps that affect members. */

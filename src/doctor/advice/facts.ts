@@ -9,6 +9,7 @@ import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
 import { fetchVolumes } from '../../platform/sidecar/volume.ts';
 import { findNewestData, type SourceSearch } from '../../restore/candidates/find-newest.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
+import { mayBeDown } from '../assessment/outage.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { detectMemberPlatform } from '../rolling/host-setup.ts';
 import { listChangeLog } from '../stored-backups.ts';
@@ -18,7 +19,7 @@ import type { AdviceFacts } from './types.ts';
 /** The search for the newest data reads up to two WAL files of 64 MB each. */
 const NEWEST_DATA_TIMEOUT_MS = 20_000;
 
-type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'unsearched' | 'newestBackup' | 'unreachable'>;
+type KnownFacts = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'unsearched' | 'newestBackup'>;
 
 /**
  * Combines facts that are already known. Only the way this host runs etcd still has to be detected.
@@ -57,7 +58,7 @@ export async function collectRecoveryFacts(
   findings: readonly Finding[],
   { catalog, segments }: Pick<SourceSearch, 'catalog' | 'segments'>,
 ): Promise<KnownFacts> {
-  if (!findings.some(({ code }) => code === 'no-quorum')) return {};
+  if (!findings.some(mayBeDown)) return {};
   const { dataDir, walDir } = cluster.restore;
   const search = { view, catalog, segments, dataDir: dataDir ?? cluster.dataDir, walDir };
   const newest = await withTimeout(NEWEST_DATA_TIMEOUT_MS, signal, (deadlineSignal) => findNewestData(search, deadlineSignal)).catch(
@@ -84,7 +85,7 @@ export async function collectDataFacts(
   { by, cluster, stored, view, access, context }: CheckContext,
   findings: readonly Finding[],
 ): Promise<KnownFacts> {
-  if (by !== 'schedule' && findings.some(({ code }) => code === 'no-quorum')) {
+  if (by !== 'schedule' && findings.some(mayBeDown)) {
     const backups = await stored.read().catch(() => undefined);
     return collectRecoveryFacts({ cluster, view, context }, findings, {
       catalog: backups?.catalog,

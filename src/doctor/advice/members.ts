@@ -17,14 +17,9 @@ import { compareNames } from '../../util/values.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
-export const quorumSteps: Adviser = ({ measured, summary = measured, isCutOff }, facts) => {
+export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
-  if (view === undefined) {
-    const start = startAllStep(summary, facts);
-    if (isCutOff !== true) return [start, ...restoreSteps(facts)];
-    const conditional = { ...start, title: `only if it is not running: ${start.title}`, decision: true };
-    return [reachStep(facts), conditional, ...restoreSteps(facts)];
-  }
+  if (view === undefined) return [startAllStep(summary, facts), ...restoreSteps(facts)];
   // Only the members that respond are known then, so the size of a majority is unknown.
   if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreSteps(facts)];
   const voters = votersOf(view).toSorted(byName);
@@ -33,6 +28,14 @@ export const quorumSteps: Adviser = ({ measured, summary = measured, isCutOff },
   if (running >= majority(voters.length)) return [disagreementStep(voters, facts)];
   const steps = missing.map((member) => (strayOf(member, view) === undefined ? startStep(member, facts) : strayStep(member)));
   return [...steps, ...restoreSteps(facts)];
+};
+
+/** Hosts that are powered off look like a firewall, so the steps for an outage follow. A rejection has steps of its own. */
+export const unreachableSteps: Adviser = ({ measured, summary = measured, isCutOff, steps = [] }, facts) => {
+  if (isCutOff !== true) return steps;
+  const start = startAllStep(summary, facts);
+  const conditional = { ...start, title: `only if it is not running: ${start.title}`, decision: true };
+  return [reachStep(facts), conditional, ...restoreSteps(facts)];
 };
 
 function byName(a: Member, b: Member): number {

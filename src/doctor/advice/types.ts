@@ -21,8 +21,6 @@ export interface SidecarFacts {
 export interface AdviceFacts extends CommandBuilders {
   /** Undefined if no member responds. */
   readonly view: ClusterView | undefined;
-  /** Why no member can be queried, although the cluster may be healthy. */
-  readonly unreachable?: Error | undefined;
   /** Needed only while NOSPACE is active. */
   readonly maintenance?: { readonly state: ClusterState; readonly policy: Policy } | undefined;
   /** Undefined if the members' data was not compared in this run. */

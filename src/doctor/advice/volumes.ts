@@ -5,6 +5,7 @@ import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { volumeFile } from '../../platform/sidecar/volume.ts';
 import { command } from '../../util/quote.ts';
+import { mayBeDown } from '../assessment/outage.ts';
 import type { Finding } from '../types.ts';
 import { restoreSteps } from './recover.ts';
 import { inSidecar, KUBECTL_HOST, podOf, podReplacement } from './pods.ts';
@@ -21,8 +22,8 @@ export function withPodAdvice(finding: Finding, facts: AdviceFacts): Finding {
   const { code } = finding;
   if (facts.host?.platform !== 'statefulset') return finding;
   if (code === 'endpoint-silent') return removedMember(finding, facts);
-  if (code !== 'no-quorum' && !ABSENCE_CODES.has(code)) return finding;
-  const advised = code === 'no-quorum' ? lostQuorum(finding, facts) : absence(finding, facts);
+  if (!mayBeDown(finding) && !ABSENCE_CODES.has(code)) return finding;
+  const advised = mayBeDown(finding) ? lostQuorum(finding, facts) : absence(finding, facts);
   const [first, ...others] = advised.steps ?? [];
   return first === undefined ? advised : { ...advised, steps: [{ ...first, notes: [...(first.notes ?? []), NO_UPGRADE] }, ...others] };
 }

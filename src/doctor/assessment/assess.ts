@@ -4,6 +4,7 @@
  */
 import type { SuccessionState } from '../../backup/succession/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupFacts } from '../backups/facts.ts';
 import type { HostReport } from '../host/examine.ts';
@@ -14,10 +15,11 @@ import type { CheckContext, CheckReport, Finding } from '../types.ts';
 import { assessBackups } from './backups.ts';
 import type { ClusterFacts } from './facts.ts';
 import { monitoredFindings, withDoctorRun } from './monitored.ts';
+import { isOutage } from './outage.ts';
 import { probedFindings, urgentQuotaFindings } from './probed.ts';
 
 export interface Assessment {
-  /** Causes on this host and rival clusters come first. */
+  /** Causes on this host and rival clusters come first. Any other cause precedes its symptoms. */
   readonly findings: readonly Finding[];
   /** The findings that make a daemon unready. */
   readonly unready: readonly Finding[];
@@ -30,7 +32,7 @@ export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
   const backups = facts.backups && assessBackups(facts.backups, nowMs);
   const observed = observedFindings(facts, backups?.findings ?? [], nowMs);
   const { view, succession, causes = [] } = facts;
-  const all = [...causes, ...(succession?.findings ?? []), ...observed];
+  const all = [...causes, ...(succession?.findings ?? []), ...causesFirst(observed)];
   const findings = explainFindings(all, { view, state: succession?.state, causes });
   return {
     findings,
@@ -74,6 +76,14 @@ function observedFindings(
   if (monitoring === undefined) return [...probedFindings(view), ...checked, ...urgentQuotaFindings(quota), ...ofBackups];
   const current = [...ofBackups, ...monitoredFindings(monitoring, view, nowMs), ...checked];
   return withDoctorRun(current, monitoring, view);
+}
+
+/** A bad certificate can explain an outage, and an outage explains failed and missing backups. */
+function causesFirst(findings: readonly Finding[]): readonly Finding[] {
+  const outages = findings.filter(isOutage);
+  if (outages.length === 0) return findings;
+  const certificates = findings.filter(isCertificateFault);
+  return [...new Set([...certificates, ...outages, ...findings])];
 }
 
 interface Explanations extends Pick<ClusterFacts, 'view'> {

@@ -40,16 +40,23 @@ export interface MonitoringFacts {
   /** `immediate` also reports members that may only be restarting. */
   readonly mode: 'immediate' | 'confirmed';
   readonly maintenance: MaintenanceFacts;
+  /** Undefined while the probes succeed, and while a restart or an election may explain their failure. */
+  readonly failedProbe?: FailedProbe | undefined;
   /** Undefined unless this daemon records the change log. */
   readonly recording: RecordingFacts | undefined;
   /** The findings of the last doctor run, which may be outdated. */
   readonly doctorFindings: readonly Finding[];
 }
 
+export interface FailedProbe {
+  readonly endpoints: readonly string[];
+  readonly error: Error;
+}
+
 export interface MaintenanceFacts {
   readonly enabled: boolean;
   /** The alarms, and a loss of quorum that has lasted. */
-  readonly signals: Readonly<Partial<Record<'noQuorum' | 'isCutOff' | 'corrupt' | 'noSpace', boolean | undefined>>> | undefined;
+  readonly signals: Readonly<Partial<Record<'noQuorum' | 'corrupt' | 'noSpace', boolean | undefined>>> | undefined;
   readonly last: MaintenanceRound | undefined;
   readonly error: Failure | undefined;
   /** Undefined if no round has run recently. The last doctor run then provides them. */

@@ -1,6 +1,7 @@
 /** Selects the reasons why `status` fails. Other findings are warnings. */
 import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
+import { CERTIFICATE_FAULT_CODES } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
@@ -18,14 +19,16 @@ export interface Fault {
 
 const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...REPLICATION_FAULT_CODES, 'backups-hidden', 'writes-left-behind']);
 /** With a recent backup in another store, these only mean that one store is behind. */
-const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'too-old', 'store-missing']);
+const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */
 const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
+/** These explain a probe that reached no member. */
+const UNPROBED_CODES = [...CERTIFICATE_FAULT_CODES, 'cluster-unreachable', 'no-quorum'] as const;
 
 /** @param unhealthy the names of the members whose probe failed */
 export function clusterFaults({ findings }: Assessment, view: ClusterView | undefined, unhealthy: readonly string[]): Fault[] {
   const faults = findings.filter(failsCluster).map(faultOf);
-  if (view === undefined) return [...faults, { codes: ['no-quorum'], otherwise: 'the members cannot be queried' }];
+  if (view === undefined) return [...faults, { codes: UNPROBED_CODES, otherwise: 'the members cannot be queried' }];
 
   const quorum = knownQuorum(view);
   if (quorum === undefined) faults.push({ codes: [], otherwise: QUORUM_UNKNOWN });

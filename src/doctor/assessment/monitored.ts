@@ -14,7 +14,7 @@ import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
 import type { MaintenanceFacts, MonitoringFacts } from './facts.ts';
 import { monitoredAlarms } from './alarms.ts';
-import { CUT_OFF, monitoredOutage } from './outage.ts';
+import { monitoredOutage } from './outage.ts';
 
 /** Only a doctor run can find these backup problems. */
 const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
@@ -31,7 +31,7 @@ const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
   ...Object.keys(RECOVERY_FINDINGS),
   ...REPLICATION_FAULT_CODES,
   ...Object.values(DISK_CODES),
-  ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
+  ...(['no-quorum', 'cluster-unreachable', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
 
 /**
@@ -49,13 +49,10 @@ const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
 /** No restart causes these. */
 const CONFIRMED_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([...REPLICATION_FAULT_CODES, 'foreign-member']);
 
-export function monitoredFindings(
-  { mode, maintenance, recording }: MonitoringFacts,
-  view: ClusterView | undefined,
-  nowMs: number,
-): Finding[] {
+export function monitoredFindings(monitoring: MonitoringFacts, view: ClusterView | undefined, nowMs: number): Finding[] {
+  const { mode, maintenance, recording } = monitoring;
   return [
-    ...monitoredOutage(maintenance),
+    ...monitoredOutage(monitoring),
     ...monitoredAlarms(maintenance),
     ...memberFindings(view, mode),
     ...evaluateLag(recording, nowMs),
@@ -83,10 +80,12 @@ export function withDoctorRun(
 }
 
 function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Finding {
+  // The doctor run may have met a different cause.
+  if (finding.code === 'cluster-unreachable') return finding;
   const same = doctorFindings.find(
     ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
   );
-  return same === undefined ? finding : { ...same, measured: finding.measured, ...(finding.isCutOff && CUT_OFF) };
+  return same === undefined ? finding : { ...same, measured: finding.measured };
 }
 
 function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {

@@ -1,30 +1,65 @@
-/** Builds `no-quorum` without a view of the members. With a view, members/presence.ts counts the voters. */
+/**
+ * Builds the finding for a failed probe: `no-quorum` if etcd is down, and `cluster-unreachable` if only etcd-warden is
+ * known to have a problem. With a view, members/presence.ts counts the voters.
+ */
 import type { ClusterConfig } from '../../config/types.ts';
-import { WardenError } from '../../errors.ts';
-import { isCutOff } from '../../etcd/error-causes.ts';
+import { errorDetails } from '../../errors.ts';
+import { probeFailureOf } from '../../etcd/error-causes.ts';
+import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
-import type { MaintenanceFacts } from './facts.ts';
+import type { MonitoringFacts } from './facts.ts';
 
-/** Completes a `no-quorum` finding if no packet of this host reaches any member. */
-export const CUT_OFF = {
-  isCutOff: true,
-  ...remedyWithNote(
-    'Check that this host can reach the endpoints: DNS, routes and firewalls.',
-    'The cluster may be healthy. Run `etcd-warden status` on the host of a member before you start or restore anything.',
-  ),
-} as const satisfies Partial<Finding>;
+/** With either finding, etcd-warden can do no work on the cluster. */
+export function isOutage({ code }: Pick<Finding, 'code'>): boolean {
+  return code === 'no-quorum' || code === 'cluster-unreachable';
+}
+
+/** A member that rejects etcd-warden is running, so nothing needs to be started or recovered. */
+export function mayBeDown({ code, isCutOff }: Finding): boolean {
+  return code === 'no-quorum' || isCutOff === true;
+}
 
 /** etcd 3.5.28 and later report nothing without authentication, and etcd checks passwords only with quorum. */
 export function outageSummary(error: Error): string {
-  const needsLogin = error instanceof WardenError && error.code === 'login-needs-quorum';
+  if (probeFailureOf(error) === 'rejected') return 'no member can be queried';
+  const needsLogin = errorDetails(error).code === 'login-needs-quorum';
   return needsLogin ? 'etcd cannot authenticate users, because the cluster has no quorum' : 'no member responds';
 }
 
-/** With a single endpoint, it is unknown whether other members are healthy. */
 export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
-  const finding = outage(outageSummary(error), error.message);
-  if (isCutOff(error)) return { ...finding, ...CUT_OFF };
+  switch (probeFailureOf(error)) {
+    case 'rejected':
+      return rejectedFinding(error);
+    case 'cut-off':
+      return cutOffFinding(error);
+    case 'down':
+      return downFinding(endpoints, error);
+  }
+}
+
+function rejectedFinding(error: Error): Finding {
+  const { message, hint = 'fix the settings that etcd-warden uses to connect to the members' } = errorDetails(error);
+  const notes = ['the cluster may be healthy: do not restart or restore it because of this error'];
+  return { code: 'cluster-unreachable', measured: message, steps: [{ title: hint, commands: [], notes, decision: true }] };
+}
+
+function cutOffFinding(error: Error): Finding {
+  return {
+    code: 'cluster-unreachable',
+    measured: error.message,
+    summary: 'this host cannot reach the endpoints',
+    isCutOff: true,
+    ...remedyWithNote(
+      'Check that this host can reach the endpoints: DNS, routes and firewalls.',
+      'The cluster may be healthy. Run `etcd-warden status` on the host of a member before you start or restore anything.',
+    ),
+  };
+}
+
+/** With a single endpoint, it is unknown whether other members are healthy. */
+function downFinding(endpoints: readonly string[], error: Error): Finding {
+  const finding = noQuorum(outageSummary(error), error.message);
   if (endpoints.length > 1) return finding;
   return {
     ...finding,
@@ -36,12 +71,16 @@ export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, e
   };
 }
 
-export function monitoredOutage({ signals }: MaintenanceFacts): Finding[] {
-  if (signals?.noQuorum !== true) return [];
-  if (signals.isCutOff === true) return [{ ...outage('no member responds', 'this host cannot reach the endpoints'), ...CUT_OFF }];
-  return [outage('the cluster has no quorum, or no member responds', 'etcd accepts no writes')];
+export function monitoredOutage({ failedProbe, maintenance, doctorFindings }: MonitoringFacts): Finding[] {
+  if (failedProbe === undefined)
+    return maintenance.signals?.noQuorum === true ? [noQuorum('the cluster has no quorum', 'etcd accepts no writes')] : [];
+  const finding = outageFinding(failedProbe, failedProbe.error);
+  if (errorDetails(failedProbe.error).code !== 'tls-failed') return [finding];
+  // The certificates check knows how this platform renews them.
+  const renewal = doctorFindings.filter(isCertificateFault).flatMap(({ steps = [] }) => steps);
+  return [renewal.length === 0 ? finding : { ...finding, steps: renewal }];
 }
 
-function outage(summary: string, detail: string): Finding {
+function noQuorum(summary: string, detail: string): Finding {
   return { code: 'no-quorum', measured: `${summary}: ${detail}`, summary };
 }

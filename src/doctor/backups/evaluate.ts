@@ -17,7 +17,7 @@ const MAX_SHOWN_IDS = 3;
 
 export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, inventory, disagreement, unaccepted, foreign } = facts;
-  const findings = [...evaluateAge(facts, nowMs), ...evaluateStores(facts, nowMs), ...evaluateLosses(inventory)];
+  const findings = [...evaluateStoresAndAge(facts, nowMs), ...evaluateLosses(inventory)];
   for (const { id, store, reason } of inventory?.verification.failed ?? [])
     findings.push({
       code: 'verification-failed',
@@ -83,23 +83,40 @@ function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['di
   };
 }
 
+/** A missing disk is the cause of old or unknown backups, so it comes first. */
+function evaluateStoresAndAge(facts: BackupFacts, nowMs: number): Finding[] {
+  const ofStores = evaluateStores(facts, nowMs);
+  const { missing = [], others = [] } = Object.groupBy(ofStores, ({ code }) => (code === 'store-missing' ? 'missing' : 'others'));
+  return [...missing, ...evaluateAge(facts, nowMs), ...others];
+}
+
 function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, newestComplete, inventory, maxAgeMs, counted = 'complete' } = facts;
+  const unlisted = unlistedText(facts);
   if (newestComplete === undefined) {
-    const store = inventory?.stores.find(({ error }) => error !== undefined);
-    const why = store?.error === undefined ? '' : `; store ${store.store} cannot be listed: ${store.error.message}`;
-    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${why}${lastFailure(facts)}` }];
+    if (unlisted !== undefined) return [{ code: 'backups-unknown', measured: `the newest ${counted} backup is unknown: ${unlisted}` }];
+    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${lastFailure(facts)}` }];
   }
   const { id, timeMs } = newestComplete;
   const ageMs = nowMs - timeMs;
   if (ageMs > maxAgeMs) {
     const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(inventory) : '';
-    const age = `the newest ${counted} backup is ${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
-    return [{ code: 'too-old', measured: `${age}${partial}${lastFailure(facts)}` }];
+    const age = `${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
+    const subject = unlisted === undefined ? `the newest ${counted} backup` : `${unlisted}; the newest known ${counted} backup`;
+    return [{ code: 'too-old', measured: `${subject} is ${age}${partial}${lastFailure(facts)}` }];
   }
   if (ageMs >= -CLOCK_SKEW_MS) return [];
   const measured = `the timestamp of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
   return [{ code: 'future-backup', subject: id, measured }];
+}
+
+/** Undefined if every store was listed. */
+function unlistedText({ inventory, listingError }: BackupFacts): string | undefined {
+  if (listingError !== undefined) return `the stores cannot be listed: ${failureText(listingError)}`;
+  const failures = (inventory?.stores ?? []).flatMap(({ store, error }) =>
+    error === undefined ? [] : [`store ${store} cannot be listed: ${failureText(error)}`],
+  );
+  return failures.length === 0 ? undefined : failures.join('; ');
 }
 
 function partialText(inventory: StoresInventory | undefined): string {

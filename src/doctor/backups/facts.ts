@@ -23,6 +23,8 @@ export interface BackupFacts {
   readonly counted?: 'complete' | 'verified';
   /** The latest inventory of the stores. Undefined if the daemon has not listed them yet. */
   readonly inventory: StoresInventory | undefined;
+  /** Why the daemon has no inventory, if every attempt has failed. */
+  readonly listingError?: Failure | undefined;
   readonly disagreement: BackupInventory['proof']['disagreement'];
   readonly drills: DrillFacts;
   /** Only the daemon counts failures. */
@@ -58,5 +60,5 @@ export interface Failure {
 
 /** Formats an error with its hint. */
 export function failureText({ message, hint }: Failure): string {
-  return hint === undefined ? message : `${message}; ${hint}`;
+  return hint === undefined ? message : `${message.replace(/\.$/, '')}; ${hint}`;
 }

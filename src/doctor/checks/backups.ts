@@ -18,6 +18,7 @@ import { gatherBackupFacts } from '../backups/gather.ts';
 import { findWritesLeftBehind } from '../backups/left-behind.ts';
 import { readHolders } from '../holders.ts';
 import type { BucketFacts } from '../backups/old-versions.ts';
+import { checkRootRole } from '../backups/root-role.ts';
 import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
@@ -91,6 +92,7 @@ async function checkBackups(
       ),
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
+  const missingRole = await checkRootRole(checkContext);
   return reportOf('backups', {
     measured: [
       ageText(assessment.counted, nowMs),
@@ -99,7 +101,7 @@ async function checkBackups(
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [...leftBehind, ...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    findings: [...leftBehind, ...missingRole, ...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
 }
@@ -136,7 +138,8 @@ function keysText({ newest }: BackupFacts): readonly string[] {
 }
 
 function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, inventory }: BackupFacts, nowMs: number): string {
-  if (newestComplete === undefined) return `no ${counted} backup`;
+  const isEveryStoreListed = inventory?.stores.every(({ error }) => error === undefined) === true;
+  if (newestComplete === undefined) return isEveryStoreListed ? `no ${counted} backup` : `no ${counted} backup is known`;
   const ago = (ms: number): string => formatAgo(nowMs - ms);
   const provedMs = inventory?.proof.newestProvedMs;
   const drilledMs = drills.stores.flatMap(({ sound: lastSuccess }) => lastSuccess?.atMs ?? []).toSorted((a, b) => b - a)[0];

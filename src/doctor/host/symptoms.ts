@@ -1,5 +1,6 @@
 /** Relates the findings about the cluster to a cause on this host. Pure. */
 import { CERTIFICATE_FINDINGS } from '../../telemetry/findings/certificates.ts';
+import { isOutage } from '../assessment/outage.ts';
 import { reportOf } from '../report.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
 import type { HostReport } from './examine.ts';
@@ -17,14 +18,14 @@ export function deferToCauses(findings: readonly Finding[], causes: readonly Fin
     // A closed peer port is found from both of its ends.
     const isSameSubject = (cause: Finding): boolean => cause.subject === subject || code === 'peer-port-unreachable';
     const isRepeated = causes.some((cause) => cause.code === code && isSameSubject(cause));
-    const isSymptom = isRepeated || code === 'no-quorum' || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
+    const isSymptom = isRepeated || isOutage(finding) || (ABSENCE_CODES.has(code) && subject.split(', ').every(isExplained));
     return isSymptom ? { ...finding, role: 'symptom', remedy, steps: causes.flatMap(({ steps = [] }) => steps) } : finding;
   });
 }
 
 /** Replaces the guess of a probe that reached no member with what the peers of this host's member have shown. */
 export function withPeerFacts(finding: Finding, { causes: [cause], others }: HostReport): Finding {
-  if (finding.code !== 'no-quorum' || cause === undefined || others === undefined) return finding;
+  if (!isOutage(finding) || cause === undefined || others === undefined) return finding;
   const measured = `the member of this host does not respond; ${others.text}`;
   return others.haveQuorum ? { code: 'member-down', subject: cause.subject, measured } : { code: 'no-quorum', measured };
 }

@@ -16,6 +16,7 @@ import { hex } from '../ids.ts';
 import { LEASE_TTL, leaseListCodec, type LeaseTtl } from '../transport/lease-ttl.ts';
 import type { ReportedIdentity, Identity } from '../cluster/cluster-selection.ts';
 import type { Member, StatusResponse } from '../proto/rpc_pb.ts';
+import { ROLE_LIST } from '../transport/role-list.ts';
 import { COMPARE_EMPTY_KEY } from '../transport/namespace-probe.ts';
 import { type PageRequest, RANGE_PAGE, type RangePage } from '../transport/range-page.ts';
 import { callSnapshot, SNAPSHOT_METHOD } from '../transport/snapshot-call.ts';
@@ -125,6 +126,16 @@ export class MemberClient {
       if (/key is not provided/.test(upstreamMessage(error))) return false;
       // etcd checks permissions only for a valid key.
       if (error instanceof WardenError && error.code === 'permission-denied') return true;
+      throw error;
+    }
+  }
+
+  /** Whether etcd would allow a snapshot, without starting one. This needs quorum. */
+  async hasRootRole(signal?: AbortSignal): Promise<boolean> {
+    try {
+      return await this.#call(ROLE_LIST, undefined, signal);
+    } catch (error) {
+      if (error instanceof WardenError && error.code === 'permission-denied') return false;
       throw error;
     }
   }

@@ -1,6 +1,6 @@
 /** Selects the cluster to use when the configured endpoints belong to several. */
 import { WardenError } from '../../errors.ts';
-import { EndpointsError } from '../error-causes.ts';
+import { EndpointsError, isCutOff } from '../error-causes.ts';
 import { hex } from '../ids.ts';
 import type { Role } from '../types.ts';
 
@@ -58,6 +58,12 @@ export async function selectCluster<T extends Identity>(
 /** Error codes, most informative first: `connection refused` adds nothing to `permission denied`. */
 const CODE_PRIORITY = ['permission-denied', 'login-failed', 'login-needs-quorum', 'config-invalid', 'tls-failed', 'timeout', 'unreachable'];
 
+function unreachableHint(errors: readonly WardenError[]): string {
+  return isCutOff(errors)
+    ? 'check the addresses in --endpoints or `endpoints`, DNS, routes and firewalls, and that the hosts are up; etcd itself may be healthy'
+    : 'check that etcd is running, and that --endpoints or `endpoints` in the configuration lists client addresses (port 2379), not peer addresses; after a restart, etcd serves clients only once a majority of the members are running';
+}
+
 /** Combines the failures of all endpoints into one error, with the code of the most informative failure. */
 export function combineEndpointErrors(name: string, failures: readonly Error[]): WardenError {
   const errors = failures.filter((error) => error instanceof WardenError);
@@ -66,10 +72,7 @@ export function combineEndpointErrors(name: string, failures: readonly Error[]):
   if (primary === undefined) return new WardenError('unreachable', `no endpoint of ${name} responds`);
   // An authentication failure has the same message at every endpoint.
   const messages = [...new Set(errors.map((error) => error.message))];
-  const hint =
-    primary.code === 'unreachable'
-      ? 'check that etcd is running, and that --endpoints or `endpoints` in the configuration lists client addresses (port 2379), not peer addresses; after a restart, etcd serves clients only once a majority of the members are running'
-      : undefined;
+  const hint = primary.code === 'unreachable' ? unreachableHint(errors) : undefined;
   return new EndpointsError(primary.code, `cannot query any member of ${name}: ${messages.join('; ')}`, errors, {
     hint: primary.hint ?? hint,
     cause: primary,

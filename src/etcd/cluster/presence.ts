@@ -56,7 +56,7 @@ export function isHang(error: MemberError | undefined): boolean {
   return error?.code === 'timeout' || error?.connection === 'dial-timeout';
 }
 
-function isRejection(error: MemberError | undefined): boolean {
+export function isRejection(error: MemberError | undefined): boolean {
   return REJECTION_CODES.has(error?.code ?? '');
 }
 

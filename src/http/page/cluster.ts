@@ -1,6 +1,7 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
 import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
+import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
 import { findingList } from './findings.ts';
@@ -43,7 +44,7 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
           configured &&
           html`<section>
             <h4>etcd</h4>
-            <p>No member has responded yet.</p>
+            <p>${findings.some(isOutage) ? 'No member can be queried.' : 'No member has responded yet.'}</p>
           </section>`
         }
       </div>
@@ -53,14 +54,20 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
 }
 
 /** These facts are also shown while the details are collapsed. */
-function keyFacts({ backups, etcd, listing, backupsOff }: PageCluster, nowMs: number): Html {
-  const none = backupsOff === true ? 'backups are off' : listing === true ? 'listing backups' : 'no backup';
+function keyFacts(cluster: PageCluster, nowMs: number): Html {
+  const { backups, etcd } = cluster;
   const { newestMs, oldestMs } = backups;
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
-    <li>${newestMs === undefined ? none : html`backup ${ago(newestMs, nowMs)}`}</li>
+    <li>${newestMs === undefined ? noBackupText(cluster, nowMs) : html`backup ${ago(newestMs, nowMs)}`}</li>
     ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of quota</li>`}
   </ul>`;
+}
+
+function noBackupText(cluster: PageCluster, nowMs: number): string {
+  if (cluster.backupsOff === true) return 'backups are off';
+  if (cluster.listing === true) return 'listing backups';
+  return protectionOf(cluster, nowMs) === 'unlisted' ? 'backups unknown' : 'no backup';
 }
 
 function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
@@ -79,12 +86,13 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
     days,
     recoveryWindow,
   } = cluster.backups;
-  if (cluster.listing === true)
+  const protection = protectionOf(cluster, nowMs);
+  if (cluster.listing === true || protection === 'unlisted')
     return html`<section>
       <h4>Backups</h4>
-      <p>The stores are being listed.</p>
+      <p>${protection === 'unlisted' ? 'Unknown until every store can be listed.' : 'The stores are being listed.'}</p>
     </section>`;
-  const exposed = protectionOf(cluster, nowMs) === 'exposed';
+  const exposed = protection === 'exposed';
   const faulty = [partial > 0 && `${partial} partial`, damaged > 0 && `${damaged} damaged`].filter((text) => text !== false);
   const never = 'never';
   return html`<section>
@@ -119,11 +127,13 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
       rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;
+    const isListed = error === undefined;
+    const none = isListed ? 'none' : 'unknown';
     return html`<tr>
       <th scope="row">${name(store)}${retention}${problem && html`<small class="problem">${problem}</small>`}</th>
-      <td>${backups}</td>
-      <td>${formatBytes(bytes)}</td>
-      <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>
+      <td>${isListed ? backups : '–'}</td>
+      <td>${isListed ? formatBytes(bytes) : '–'}</td>
+      <td>${newestMs === undefined ? none : ago(newestMs, nowMs)}</td>
     </tr>`;
   });
   return html`<section>

@@ -116,7 +116,7 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const several = known.length > 1;
   const oldest = worstOf(known, ({ backups }) => backups.newestMs, Math.min)!;
   const reach = worstOf(known, ({ backups }) => backups.oldestMs, Math.max);
-  const broken = evaluated.filter((cluster) => protectionOf(cluster, nowMs) === 'exposed');
+  const broken = evaluated.filter((cluster) => ['exposed', 'unlisted'].includes(protectionOf(cluster, nowMs)));
   const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? Math.min : Math.max);
   const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined)
     ? worstOf(evaluated, ({ backups }) => backups.drilledMs, Math.min)

@@ -1,5 +1,6 @@
 /** The summary at the top of the page: is everything protected? */
 import { endsProtection } from '../../doctor/assessment/assess.ts';
+import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
@@ -14,11 +15,12 @@ export interface PageSummary {
   readonly detail: string | undefined;
 }
 
-/** `unknown`: the daemon has not listed the stores yet. */
-export type Protection = 'protected' | 'exposed' | 'unknown' | 'off';
+/** `unknown`: the daemon has not listed the stores yet. `unlisted`: it has tried and failed. */
+export type Protection = 'protected' | 'exposed' | 'unlisted' | 'unknown' | 'off';
 
 export function protectionOf({ backups, findings, verdict, listing, backupsOff }: PageCluster, nowMs: number): Protection {
   if (backupsOff === true) return 'off';
+  if (findings.some(({ code }) => code === 'backups-unknown')) return 'unlisted';
   if (findings.some(endsProtection)) return 'exposed';
   if (backups.newestMs === undefined) return listing === true || verdict === 'unknown' ? 'unknown' : 'exposed';
   return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
@@ -35,6 +37,7 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
   const byProtection = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
   const {
     exposed = [],
+    unlisted = [],
     unknown = [],
     protected: safe = [],
     off = [],
@@ -42,19 +45,25 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
   if (exposed.length > 0) {
     return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
   }
+  if (unlisted.length > 0)
+    return { verdict: 'bad', headline: `The backups of ${namesOf(unlisted)} cannot be listed`, detail: FINDINGS['backups-unknown'].why };
   if (unknown.length > 0)
     return { verdict: 'unknown', headline: 'Listing backups', detail: `The state of ${namesOf(unknown)} is not known yet.` };
 
   const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
   const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
-  if (unhealthy.length > 0)
-    return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: offText ?? 'All backups are healthy.' };
+  if (unhealthy.length > 0) return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: offText ?? backupsDetail(unhealthy) };
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
   if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
   const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
   const warned = clusters.filter(({ verdict }) => verdict === 'warn');
   if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: offText };
   return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+}
+
+function backupsDetail(unhealthy: readonly PageCluster[]): string {
+  const isUnreachable = unhealthy.some(({ findings }) => findings.some(({ code }) => code === 'cluster-unreachable'));
+  return isUnreachable ? 'The stored backups are healthy, but no new backup can be taken.' : 'All backups are healthy.';
 }
 
 function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
@@ -75,8 +84,11 @@ function subject(some: readonly PageCluster[], all: readonly PageCluster[]): str
 /** Returns the reason for a single cluster, or the names of the clusters that the headline counts. */
 function reasonOf(exposed: readonly PageCluster[]): string {
   if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
-  const finding = exposed[0]!.findings.find(({ code }) => code in BACKUP_FINDINGS);
-  return finding === undefined ? 'It has no recent backup.' : `${capitalize(FINDINGS[finding.code].title)}.`;
+  const { findings } = exposed[0]!;
+  const finding = findings.find(({ code }) => code in BACKUP_FINDINGS);
+  const symptom = finding === undefined ? 'it has no recent backup' : FINDINGS[finding.code].title;
+  const outage = findings.find(isOutage);
+  return `${capitalize(outage === undefined ? symptom : `${FINDINGS[outage.code].title}, and ${symptom}`)}.`;
 }
 
 function namesOf(clusters: readonly PageCluster[]): string {

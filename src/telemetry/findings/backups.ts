@@ -9,6 +9,13 @@ export const BACKUP_FINDINGS = {
     why: 'If the cluster is lost now, its data is lost, unless one of several stores has a backup.',
     act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
   },
+  'backups-unknown': {
+    verdict: 'bad',
+    unready: true,
+    title: 'the backups cannot be listed',
+    why: 'They may be intact, but this host can neither confirm nor restore them.',
+    ...actWithNote('Fix the access to the store.', '`etcd-warden config check --connect` retests all stores.'),
+  },
   'too-old': {
     verdict: 'bad',
     unready: true,
@@ -75,6 +82,12 @@ export const BACKUP_FINDINGS = {
     title: 'a store rejects new backups',
     why: 'The next backup will not reach this store.',
     act: 'Fix the reported cause. `etcd-warden config check --connect` retests all stores.',
+  },
+  'root-role-missing': {
+    verdict: 'warn',
+    title: 'the etcd user may not take snapshots',
+    why: 'With these credentials, every backup and every defragmentation fails.',
+    act: 'Grant the root role to the user, or configure a user that has it.',
   },
   'copies-missing': {
     verdict: 'warn',

@@ -1,5 +1,12 @@
 import type { FindingText } from './types.ts';
 
+/** With these findings, new connections fail already. */
+export const CERTIFICATE_FAULT_CODES = ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'] as const;
+
+export function isCertificateFault({ code }: { readonly code: string }): boolean {
+  return CERTIFICATE_FAULT_CODES.some((fault) => fault === code);
+}
+
 export const CERTIFICATE_FINDINGS = {
   'certificate-expired': {
     verdict: 'bad',

@@ -12,6 +12,16 @@ export const MEMBER_FINDINGS = {
       'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden restore --latest --plan`: docs/recovery.md.',
     ),
   },
+  'cluster-unreachable': {
+    verdict: 'bad',
+    unready: true,
+    title: 'the cluster cannot be queried',
+    why: 'Backups and maintenance have stopped. etcd itself may be healthy.',
+    ...actWithNote(
+      'Fix the cause that `etcd-warden status` names: a certificate, a password, a role, DNS or a firewall.',
+      'Check etcd on the host of a member before you start or restore anything.',
+    ),
+  },
   'corrupt-alarm': {
     verdict: 'bad',
     unready: true,

@@ -23,7 +23,7 @@ groups:
           description: The newest backup is too old. A restore would lose everything written since that backup, unless one of several stores has a newer backup.
           runbook: docs/alerts.md#etcdwardenbackuptooold
       - alert: EtcdWardenNoBackup
-        expr: max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) or on (cluster) max by (cluster) (etcd_warden_finding{code="no-backup"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        expr: max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) unless on (cluster) max by (cluster) (etcd_warden_finding{code="backups-unknown"} and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) max by (cluster) (etcd_warden_finding{code="no-backup"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
         labels:
           severity: critical
@@ -31,6 +31,15 @@ groups:
           summary: There is no complete backup of {{ $labels.cluster }}
           description: There is no complete backup. If the cluster is lost now, its data is lost, unless one of several stores has a backup.
           runbook: docs/alerts.md#etcdwardennobackup
+      - alert: EtcdWardenBackupsUnknown
+        expr: max by (cluster) (etcd_warden_finding{code="backups-unknown"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: etcd-warden cannot list the backups of {{ $labels.cluster }}
+          description: The backups cannot be listed. They may be intact, but this host can neither confirm nor restore them.
+          runbook: docs/alerts.md#etcdwardenbackupsunknown
       - alert: EtcdWardenBackupsLost
         expr: max by (cluster) (etcd_warden_finding{code="backups-lost"}) == 1
         for: 0m
@@ -210,9 +219,18 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.cluster }} has no quorum, or etcd-warden cannot reach it'
+          summary: '{{ $labels.cluster }} has no quorum, or no member responds'
           description: The cluster has no quorum. Without a majority of its members, etcd rejects writes.
           runbook: docs/alerts.md#etcdwardennoquorum
+      - alert: EtcdWardenClusterUnreachable
+        expr: max by (cluster) (etcd_warden_finding{code="cluster-unreachable"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: etcd-warden cannot query {{ $labels.cluster }}, so it gets no backups; etcd may be healthy
+          description: etcd-warden cannot query the cluster. The cluster gets no backups and no maintenance. etcd itself may be healthy.
+          runbook: docs/alerts.md#etcdwardenclusterunreachable
       - alert: EtcdNoSpace
         expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="nospace"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="no-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -284,7 +302,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.job }} has no leader and accepts no writes'
+          summary: '{{ $labels.job }} has no leader and accepts no writes, or no member can be scraped'
           description: The cluster has no quorum. Without a majority of its members, etcd rejects writes.
           runbook: docs/alerts.md#etcdnoleader
       - alert: EtcdInsufficientMembers
@@ -293,7 +311,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Only {{ $value }} members of {{ $labels.job }} are up
+          summary: Only {{ $value }} members of {{ $labels.job }} can be scraped
           description: The cluster has no quorum. Without a majority of its members, etcd rejects writes.
           runbook: docs/alerts.md#etcdinsufficientmembers
       - alert: EtcdMemberDown
@@ -302,7 +320,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} of {{ $labels.job }} is down'
+          summary: '{{ $labels.instance }} of {{ $labels.job }} is down, or cannot be scraped'
           description: A member is down. The cluster is available, but tolerates fewer failures.
           runbook: docs/alerts.md#etcdmemberdown
       - alert: EtcdNotScraped
