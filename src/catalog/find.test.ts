@@ -87,7 +87,10 @@ describe('finding a backup', () => {
     broken.fail('list', new Error('timeout'));
     const nothing = await readCatalog([empty, broken], 'prod', { signal });
     expect(() => findBackup(nothing, 'latest')).toThrow(
-      expect.objectContaining({ message: 'there is no backup of prod', hint: 'these stores cannot be read: s3 (timeout)' }),
+      expect.objectContaining({
+        message: 's3 cannot be listed; in the other stores, there is no backup of prod',
+        hint: 'these stores cannot be read: s3 (timeout)',
+      }),
     );
   });
 });

@@ -119,12 +119,24 @@ export function periodOf(reference: string): Period | undefined {
   return { fromMs, untilMs: fromMs + lengthMs, hasZone: utc !== undefined || hours !== undefined };
 }
 
-function nothingFound(catalog: Catalog, message: string): WardenError {
-  return new WardenError('nothing-found', message, { hint: notFoundHint(catalog) });
+/**
+ * Returns the error for a backup that is not in the catalog. It may be in a store that could not be listed.
+ * @param hint used only if all stores were listed
+ */
+export function nothingFound(catalog: Catalog, message: string, hint?: string): WardenError {
+  const isComplete = catalog.unreachable.length === 0;
+  return new WardenError('nothing-found', absenceText(catalog, message), {
+    hint: (isComplete ? hint : undefined) ?? notFoundHint(catalog),
+  });
 }
 
-/** Returns the hint for a backup that is not in the catalog. */
-export function notFoundHint(catalog: Catalog): string {
+/** Limits the claim that something is absent to the stores that were listed. */
+export function absenceText({ unreachable }: Pick<Catalog, 'unreachable'>, claim: string): string {
+  if (unreachable.length === 0) return claim;
+  return `${unreachable.map(({ store }) => store).join(', ')} cannot be listed; in the other stores, ${claim}`;
+}
+
+function notFoundHint(catalog: Catalog): string {
   const { unreachable } = catalog;
   const unsigned = unsignedBackups(catalog).length;
   const missing = unreachable.map(({ store, error }) => `${store} (${error.message})`).join(', ');

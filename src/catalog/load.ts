@@ -49,7 +49,9 @@ function noBackups(stores: readonly Store[]): WardenError {
 
 async function listClusterNames(stores: readonly Store[], signal: AbortSignal): Promise<readonly string[]> {
   const found = await listClusters(stores, { signal });
-  requireReachableStore(stores, found);
+  const [unlisted] = found.unreachable;
+  // The backups may be in that store.
+  if (found.clusters.length === 0 && unlisted !== undefined) throw unlisted.error;
   return found.clusters;
 }
 

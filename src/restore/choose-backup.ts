@@ -1,6 +1,6 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
 import { defectOf, isComplete, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
-import { findBackup, latestMs, periodOf, type Period, unsignedBackups, notFoundHint } from '../catalog/find.ts';
+import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { formatDuration, HOUR_MS } from '../util/units.ts';
@@ -77,12 +77,10 @@ function newestEligible(catalog: Catalog, candidates: readonly Backup[], conditi
   const found = candidates.findLast(isEligible);
   if (found !== undefined) return found;
   const complete = candidates.findLast(isComplete);
-  throw new WardenError('nothing-found', `no verified backup of ${catalog.cluster} ${condition}`, {
-    hint:
-      complete === undefined
-        ? notFoundHint(catalog)
-        : `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its ID, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
-  });
+  const hint =
+    complete &&
+    `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its ID, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``;
+  throw nothingFound(catalog, `no verified backup of ${catalog.cluster} ${condition}`, hint);
 }
 
 function requirePeriod(time: string): Period {
@@ -271,7 +269,7 @@ function otherClusterNotes({ backups, generations }: Catalog, { id, manifest }: 
 }
 
 function noBackup(catalog: Catalog): WardenError {
-  return new WardenError('nothing-found', `there is no backup of ${catalog.cluster}`, { hint: notFoundHint(catalog) });
+  return nothingFound(catalog, `there is no backup of ${catalog.cluster}`);
 }
 
 export function olderBackupsHint(older: readonly Backup[]): string | undefined {

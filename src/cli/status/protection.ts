@@ -1,4 +1,5 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
+import { absenceText } from '../../catalog/find.ts';
 import { generationFor } from '../../catalog/history/generations.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { count } from '../../util/plural.ts';
@@ -102,9 +103,8 @@ export function protectionText(
 }
 
 function unprotectedText(catalog: Catalog): string {
-  const unlisted = catalog.unreachable.map(({ store }) => store);
-  if (unlisted.length === 0) return `NOT PROTECTED: ${whyUnprotected(catalog)}`;
-  return `BACKUPS UNKNOWN: ${unlisted.join(', ')} cannot be listed, and no other store has a usable backup`;
+  const verdict = catalog.unreachable.length === 0 ? 'NOT PROTECTED' : 'BACKUPS UNKNOWN';
+  return `${verdict}: ${absenceText(catalog, whyUnprotected(catalog))}`;
 }
 
 function whyUnprotected({ backups }: Catalog): string {

@@ -101,7 +101,13 @@ async function checkBackups(
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [...leftBehind, ...missingRole, ...assessment.findings, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    findings: [
+      ...leftBehind,
+      ...missingRole,
+      ...assessment.findings,
+      ...writeTests.flatMap(({ finding }) => finding ?? []),
+      ...settings.findings,
+    ],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
 }

@@ -1,4 +1,5 @@
 /** Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing. */
+import { nothingFound } from '../../catalog/find.ts';
 import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import type { Catalog, Generation } from '../../catalog/types.ts';
@@ -146,6 +147,6 @@ function readLoss(stores: ListedStores, { view, access }: ProbedCluster, context
   return withStoredData(stores, context, (stored) => readRunningLoss(stored, view, access, context.signal));
 }
 
-function noBackupError({ cluster }: Catalog): WardenError {
-  return new WardenError('nothing-found', `there is no backup of ${cluster}`, { hint: 'the first backup does not need to be accepted' });
+function noBackupError(catalog: Catalog): WardenError {
+  return nothingFound(catalog, `there is no backup of ${catalog.cluster}`, 'the first backup does not need to be accepted');
 }

@@ -23,7 +23,7 @@ const UNRESOLVABLE = `${'x'.repeat(64)}.invalid`;
 const EXPIRED = { notBefore: new Date('2020-01-01'), notAfter: new Date('2021-01-01') };
 
 const DENIES_QUORUM = /no.quorum|(?<!only if it is not running: )start etcd/i;
-const DENIES_BACKUPS = /no-backup|no (complete |verified )?backup|not protected/i;
+const DENIES_BACKUPS = /no-backup|(is|are|main) (critical )?no (complete |verified )?backup|no backups of|Newest none|not protected/i;
 
 type Settings = Readonly<Record<string, unknown>>;
 
@@ -141,7 +141,11 @@ beforeAll(async () => {
   certificates = writeCertificates(directory, { clientCertRequired: true });
   [etcd, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1, tls: certificates.tls, auth: true }), startGateway()]);
   [blockedPort] = (await freePorts(1)) as [number];
-  [firewall] = await Promise.all([dropPackets([blockedPort]), gateway.createBucket('backups'), etcd.etcdctl(['user', 'add', 'reader:root'])]);
+  [firewall] = await Promise.all([
+    dropPackets([blockedPort]),
+    gateway.createBucket('backups'),
+    etcd.etcdctl(['user', 'add', 'reader:root']),
+  ]);
 });
 afterAll(async () => {
   await Promise.all([etcd?.stop(), gateway?.stop(), firewall?.powerOn()]);
@@ -161,15 +165,14 @@ describe.concurrent('a cause is named, and what cannot be seen is not reported a
     const config = { ...configOf(cause, site, cause.inject(site)), notify: notifyOf(site, receiver.url) };
     writeFileSync(file, JSON.stringify(config));
     function expectCause(surface: string, text: string): void {
-      if (process.env.SHOW) require_fs(cause.name, surface, text);
       expect.soft(text, surface).toMatch(cause.named);
       expect.soft(text, surface).not.toMatch(DENIES_QUORUM);
       expect.soft(text, surface).not.toMatch(DENIES_BACKUPS);
     }
-    function expectNotified(surface: string): void {
-      const { text, notices } = notificationOf(receiver.heard[0]!.body);
+    function expectNotified(surface: string, code: FindingCode): void {
+      const { text, notices } = notificationOf(receiver.heard.splice(0)[0]!.body);
       expectCause(surface, text);
-      expect.soft(notices[0], surface).toMatchObject({ code: cause.finding });
+      expect.soft(notices[0], surface).toMatchObject({ code });
     }
 
     for (const command of FAILING_COMMANDS[cause.blocks]) {
@@ -178,12 +181,13 @@ describe.concurrent('a cause is named, and what cannot be seen is not reported a
       expectCause(command, `${stdout}\n${stderr}`);
     }
 
+    expectNotified('the notification of backup', 'backup-failed');
+
     const once = await runWarden(['run', '--once', '--config', file]);
     expect.soft(once.code, 'run --once').not.toBe(0);
     expectCause('run --once', once.stdout);
-    expectNotified('the notification of run --once');
+    expectNotified('the notification of run --once', cause.finding);
 
-    receiver.heard.length = 0;
     await using daemon = await startDaemon(config);
     await untilReported(daemon, cause.finding);
     const ready = await daemon.get('/readyz');
@@ -194,7 +198,7 @@ describe.concurrent('a cause is named, and what cannot be seen is not reported a
     }
     expectCause('the status page', await readPage(daemon));
     await until(() => receiver.heard.length > 0, daemon.output);
-    expectNotified('the notification of the daemon');
+    expectNotified('the notification of the daemon', cause.finding);
     await expectAlerts(daemon, cause.alerts, site, expect);
   });
 
@@ -243,7 +247,14 @@ function configOf({ blocks }: Cause, site: string, fault: Fault): Settings {
   const bucket = { type: 's3', endpoint, region, bucket: 'backups', prefix: site.replaceAll(/\W/g, ''), pathStyle: true, ...keys };
   const store = blocks === 'bucket' ? bucket : { type: 'local', path: join(site, 'disk') };
   // The cases share one etcd, and must not wait for each other's lock.
-  const cluster = { endpoints: etcd.endpoints, tls: clientTls(), user: 'root', passwordFile: secretFile(site, 'root'), coordinate: false, retention: { keepLast: 5 } };
+  const cluster = {
+    endpoints: etcd.endpoints,
+    tls: clientTls(),
+    user: 'root',
+    passwordFile: secretFile(site, 'root'),
+    coordinate: false,
+    retention: { keepLast: 5 },
+  };
   return {
     clusters: { main: { ...cluster, ...fault.cluster } },
     stores: { main: { ...store, ...fault.store } },
@@ -276,7 +287,10 @@ async function expectAlerts(daemon: Daemon, names: readonly string[], site: stri
   const { body } = await daemon.get('/metrics');
   // Prometheus drops empty labels when it scrapes.
   const samples = body.replaceAll(/\w+="",|,\w+=""/g, '').matchAll(/^(etcd_warden_\w+)(?:\{(.*)\})? (\S+)$/gm);
-  const series = Array.from(samples, ([, name, labels = '', value]) => ({ series: `${name}{instance="a",${labels}}`, values: `${value}x15` }));
+  const series = Array.from(samples, ([, name, labels = '', value]) => ({
+    series: `${name}{instance="a",${labels}}`,
+    values: `${value}x15`,
+  }));
   const firing = {
     expr: 'group by (alertname) (ALERTS{alertstate="firing",severity="critical"})',
     eval_time: '70m',
@@ -287,4 +301,3 @@ async function expectAlerts(daemon: Daemon, names: readonly string[], site: stri
   writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: '5m', tests }));
   expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
 }
-function require_fs(a: string, b: string, c: string) { writeFileSync('/tmp/causes_show.txt', `\n##### ${a} / ${b}\n${c}\n`, { flag: 'a' }); } //TMP

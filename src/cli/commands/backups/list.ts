@@ -19,8 +19,8 @@ import { firstGiven, type ParsedFlags } from '../../options.ts';
  * configuration file belongs to the cluster `default`, so it seems to disappear once a file names the cluster.
  */
 export async function describeMissingBackups(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
-  const locations = stores.map(({ location }) => location);
-  const { clusters: all } = await listClusters(stores, { signal });
+  const { clusters: all, unreachable } = await listClusters(stores, { signal });
+  const locations = stores.filter(({ name }) => !unreachable.some(({ store }) => store === name)).map(({ location }) => location);
   const clusters = all.filter((name) => name !== cluster);
   const [other] = clusters;
   const hints =

@@ -1,7 +1,7 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import { findBackup, periodOf, idOfManifest } from '../../../catalog/find.ts';
+import { findBackup, nothingFound, periodOf, idOfManifest } from '../../../catalog/find.ts';
 import { type Backup, type Catalog, isImported, type Anomaly } from '../../../catalog/types.ts';
-import { ERRORS, errorDetails, WardenError, type ErrorDetails, usageError } from '../../../errors.ts';
+import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
 import type { ChangeLogLine } from '../../../verify/change-log-result.ts';
@@ -86,8 +86,7 @@ async function verifyBackups(
         lines.push({ ...line, ...index });
       }
     }
-    if (lines.length === 0)
-      throw new WardenError('nothing-found', `there is no backup of ${cluster} to verify`, { hint: 'see `etcd-warden list`' });
+    if (lines.length === 0) throw nothingFound(catalog, `there is no backup of ${cluster} to verify`);
     const isSingleBackup = reference !== undefined && reference !== 'latest';
     const request = { level: level ?? 'proved', identities, verified: lines, includesKnownDamage: true };
     const changes = isSingleBackup ? [] : await verifyChangeLog(stores, catalog, request, context);
