@@ -21,6 +21,7 @@ import type { Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { sudoHintFor } from '../../util/permission.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -86,7 +87,8 @@ function openInput(file: string): { readonly input: Readable; readonly size: num
     return { input: process.stdin, size: undefined };
   }
   if (file === '') throw usageError('--log needs a file, or `-` for standard input');
-  const stat = statSync(file, { throwIfNoEntry: false });
+  // The read reports why a file is inaccessible.
+  const stat = orUndefined(() => statSync(file));
   if (stat?.isDirectory() === true)
     throw usageError(
       `--log needs a file, but ${file} is a directory`,

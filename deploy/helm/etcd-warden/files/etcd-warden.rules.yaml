@@ -229,7 +229,7 @@ groups:
           severity: critical
         annotations:
           summary: etcd-warden cannot query {{ $labels.cluster }}, so it gets no backups; etcd may be healthy
-          description: etcd-warden cannot query the cluster. The cluster gets no backups and no maintenance. etcd itself may be healthy.
+          description: The cluster cannot be queried. Backups and maintenance have stopped. etcd itself may be healthy.
           runbook: docs/alerts.md#etcdwardenclusterunreachable
       - alert: EtcdNoSpace
         expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="nospace"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="no-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
