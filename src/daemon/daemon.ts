@@ -33,6 +33,7 @@ import { MountedFiles } from './mounted-files.ts';
 import { ClusterDiscovery } from './cluster/cluster-discovery.ts';
 import { pageModel } from './status/page-model.ts';
 import { readQuotaFromMetrics, type ReadQuota } from './cluster/quota-cache.ts';
+import { openStatusClient, type OpenStatusClient } from './cluster/quota/size-probe.ts';
 import { createDiskProbe, createJobExecutor, type HangTrackers } from './jobs/executor.ts';
 import { Scheduler } from './scheduler.ts';
 import { reloadingNow, reportStatus, statusLine, type SystemdStatus, systemdNotifier, type SystemdNotifier } from './systemd.ts';
@@ -61,6 +62,8 @@ export interface DaemonPorts {
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
+  /** If undefined, sizes are known only from the probes of all members. */
+  readonly openStatusClient: OpenStatusClient | undefined;
   /** If undefined, each probe counts at most one election. */
   readonly electionCounter: ElectionCounter | undefined;
   /** If undefined, the daemon does not check for a second cluster. */
@@ -128,6 +131,7 @@ class Daemon {
       startLeadership,
       observe: observeWithClient,
       readQuota: readQuotaFromMetrics,
+      openStatusClient,
       electionCounter: createElectionCounter,
       assess: assessWithClient,
       notifier: systemdNotifier(process.env, logger),

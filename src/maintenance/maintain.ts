@@ -8,6 +8,7 @@ import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-
 import { openCoordination } from '../etcd/coordination/coordination.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import { plan } from './planner/plan.ts';
+import { stepMsOf } from './planner/quota/depth.ts';
 import { noticesOf, quotaWarningsOf } from './planner/quota/notices.ts';
 import type { ClusterState, Plan, Policy, RoundRequest, Work } from './planner/types.ts';
 import { lastDoneOf } from './record/entries.ts';
@@ -56,7 +57,8 @@ export async function maintain(
     for (const change of hasActed ? changesAfterRound(request, after) : []) await record.note(change, context.signal);
 
     const notices = isAutomatic(request.work) ? noticesOf(before, after, planned.policy) : [];
-    return { ...result, last: lastDoneOf(record.current()), notices, quotaWarnings: quotaWarningsOf(after, planned.policy) };
+    const cost = request.work.kind === 'trim' ? { stepMs: stepMsOf(after) } : {};
+    return { ...result, last: lastDoneOf(record.current()), notices, quotaWarnings: quotaWarningsOf(after, planned.policy), ...cost };
   });
 }
 

@@ -75,6 +75,7 @@ export async function withResources<T>(
       marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
       disagreement: () => stored.disagreement,
       growth: growthReaderOf(request),
+      partitionedMs: request.partitionedMs,
       readDisks: kind === 'trim' ? undefined : diskReader(cluster, config),
       defragments: kind === 'defrag',
       lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },

@@ -1,5 +1,6 @@
 /** Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`. */
 import { predictedPauseMs } from './planner/defrag-rate.ts';
+import { PARTITION_CERTAIN_MS } from './planner/partition.ts';
 import type { ClusterState, Plan } from './planner/types.ts';
 import type { StepContext } from './steps/step-context.ts';
 import { OVERDUE_FACTOR } from './steps/defrag.ts';
@@ -10,6 +11,7 @@ export class RoundWaits {
   #settledAt = performance.now();
   /** Undefined unless another process is defragmenting a member. */
   #foreignDefragDeadline: number | undefined;
+  #partitionDeadline: number | undefined;
 
   constructor(timings: StepContext['timings']) {
     this.#timings = timings;
@@ -29,6 +31,14 @@ export class RoundWaits {
 
   startSettling(settleMs: number): void {
     this.#settledAt = performance.now() + settleMs;
+  }
+
+  /** Extends the wait until a voter that is cut off from its peers counts as down. */
+  followPartition({ noSpace }: Plan, { members }: ClusterState): void {
+    const isUncertain = members.some(({ partitioned, stopped }) => partitioned === true && !stopped);
+    if (!noSpace || !isUncertain) return;
+    this.#partitionDeadline ??= performance.now() + PARTITION_CERTAIN_MS;
+    if (performance.now() < this.#partitionDeadline) this.restartObstacleTimeout();
   }
 
   /** Extends the wait while another process defragments a member, until that is overdue. */

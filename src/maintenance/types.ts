@@ -17,6 +17,8 @@ export interface MaintainRequest {
   readonly countsLiveData?: boolean;
   /** How fast the daemon has seen a file grow although it has free pages. */
   readonly fileBytesPerSecond?: number | undefined;
+  /** For how long the daemon has seen each voter cut off from its peers, by member ID. */
+  readonly partitionedMs?: Readonly<Record<string, number>> | undefined;
 }
 
 export interface Observation {
@@ -57,6 +59,8 @@ export interface RoundResult {
   readonly notices?: readonly Notice[];
   /** The warnings that hold after the round. */
   readonly quotaWarnings?: readonly QuotaWarning[];
+  /** How long a compaction takes. Set only by the daemon's cuts, which must begin that much earlier. */
+  readonly stepMs?: number;
   readonly failure: { readonly code: string; readonly message: string; readonly hint: string | undefined } | undefined;
 }
 

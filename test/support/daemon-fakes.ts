@@ -184,6 +184,7 @@ export async function runCluster(
       return Promise.reject(new Error('no member responds'));
     },
     readQuota: () => Promise.reject(new Error('no member responds')),
+    openStatusClient: undefined,
   });
   await runner.open();
   const loop = (async (): Promise<void> => {

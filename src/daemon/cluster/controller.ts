@@ -19,6 +19,7 @@ import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-sched
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
 import { QuotaGuard } from './quota/guard.ts';
+import type { OpenStatusClient } from './quota/size-probe.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
 import { drillStateFile, slotStateFile } from './state-files.ts';
@@ -30,6 +31,7 @@ export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'st
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
+  readonly openStatusClient?: OpenStatusClient | undefined;
   readonly electionCounter?: ElectionCounter | undefined;
   readonly assess?: Assess | undefined;
 }
@@ -109,7 +111,7 @@ export class ClusterController {
     // The forecast restarts after a defragmentation, so it needs a sample immediately.
     this.#maintenance = new MaintenanceSchedule(
       config,
-      context,
+      { ...context, partitionedMs: () => this.#observer.partitionedMs },
       () => void this.#observer.probe(true),
       () => this.#schedule.backupNow().job.done,
     );
@@ -118,6 +120,7 @@ export class ClusterController {
       probe: (sample) => this.#observer.probe(sample),
       membersDisagree: () => this.#disagreement !== undefined,
       notices: this.#maintenance.notices,
+      openStatusClient: ports.openStatusClient,
     });
     this.#leaders = new LeaderChanges(name, {
       ...context,

@@ -16,6 +16,11 @@ import { NoticeLog } from './quota/notice-log.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 
+interface MaintenanceContext extends ClusterContext {
+  /** For how long each voter has been cut off from its peers, by member ID. */
+  readonly partitionedMs?: () => Readonly<Record<string, number>>;
+}
+
 /** Why the daemon requests a round. */
 type Cause = 'schedule' | 'threshold' | 'no-space' | 'again' | 'retry';
 
@@ -67,7 +72,7 @@ const TRANSIENT_RULES: ReadonlySet<Rule> = new Set<Rule>([
 
 export class MaintenanceSchedule {
   readonly notices: NoticeLog;
-  readonly #context: ClusterContext;
+  readonly #context: MaintenanceContext;
   /** Called after a round, to probe the members again. */
   readonly #onRoundEnd: () => void;
   /** Takes a backup now. Resolves when it has finished, whatever the result. */
@@ -93,7 +98,7 @@ export class MaintenanceSchedule {
   #last: MaintenanceStatus['last'];
   #error: Failure | undefined;
 
-  constructor(config: ClusterConfig, context: ClusterContext, onRoundEnd: () => void, takeBackup: () => Promise<unknown>) {
+  constructor(config: ClusterConfig, context: MaintenanceContext, onRoundEnd: () => void, takeBackup: () => Promise<unknown>) {
     this.notices = new NoticeLog(context);
     this.#context = context;
     this.#onRoundEnd = onRoundEnd;
@@ -226,7 +231,13 @@ export class MaintenanceSchedule {
     this.#retryMs = Infinity;
     if (signals !== undefined) this.#handled = reasonsIn(signals);
     logger[cause === 'schedule' ? 'debug' : 'info']({ cause, crossed: signals?.crossed ?? [] }, 'maintenance started');
-    const request = { cluster: this.#config.name, work: { kind: 'routine' }, elected, ...signals?.outOfRoom } as const;
+    const request = {
+      cluster: this.#config.name,
+      work: { kind: 'routine' },
+      elected,
+      ...signals?.outOfRoom,
+      partitionedMs: this.#context.partitionedMs?.(),
+    } as const;
     const onStep = (step: string): void => {
       if (step === 'move-leader') this.#leaderMovedMs = clock.monotonicMs();
     };

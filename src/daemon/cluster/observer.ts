@@ -6,13 +6,14 @@ import { probeFailureOf } from '../../etcd/error-causes.ts';
 import { isRejection, isUnknown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
-import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { knownQuorum, partitionedIn } from '../../etcd/cluster/quorum.ts';
 import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, isNearQuota, sizesOf, type Crossing } from '../../maintenance/planner/thresholds.ts';
 import { FileGrowthTracker, MIN_SPAN_MS } from '../../maintenance/planner/file-growth.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
 import { forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
+import { PartitionTimer } from '../../maintenance/partition-timer.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
@@ -54,7 +55,7 @@ export interface MemberWithQuota {
 
 export interface Observation {
   readonly view: ClusterView;
-  /** Only the members that respond. */
+  /** Only the members that respond, and are not cut off from the quorum. */
   readonly members: readonly MemberWithQuota[];
   readonly alarms: readonly AlarmState[];
   readonly crossings: readonly Crossing[];
@@ -103,6 +104,7 @@ export class Observer {
   /** Undefined if the last probe succeeded. */
   #probeError: Error | undefined;
   #failedProbe: FailedProbe | undefined;
+  readonly #partitions = new PartitionTimer();
   #divergence: Divergence | undefined;
 
   constructor(config: ClusterConfig, context: ObserverContext) {
@@ -122,6 +124,11 @@ export class Observer {
 
   get failedProbe(): FailedProbe | undefined {
     return this.#failedProbe;
+  }
+
+  /** For how long each voter has been cut off from its peers, by member ID. */
+  get partitionedMs(): Readonly<Record<string, number>> {
+    return this.#partitions.durationsAt(this.#context.clock.monotonicMs());
   }
 
   get forecast(): QuotaForecast | undefined {
@@ -180,13 +187,20 @@ export class Observer {
     this.#failedProbe = this.#reportableFailure(noQuorum);
     if (view === undefined) {
       this.#observation = undefined;
+      this.#partitions.observe([], probedMs);
       // The alarms are probably still active.
       if (this.#signals === undefined) return;
       onSignals((this.#signals = { ...this.#signals, reachable: [], noQuorum }));
       return;
     }
+    const partitioned = partitionedIn(view);
+    this.#partitions.observe(
+      partitioned.map(({ memberId }) => hex(memberId)),
+      probedMs,
+    );
+    const current = statusesOf(view).filter((status) => !partitioned.includes(status));
     const members = await Promise.all(
-      statusesOf(view).map(async (status) => ({ status, quota: await this.#quotas.fetch(config, status, probedMs, stopping) })),
+      current.map(async (status) => ({ status, quota: await this.#quotas.fetch(config, status, probedMs, stopping) })),
     );
     const alarms = view.alarms.map(({ type, memberId }): AlarmState => ({ type, memberId: hex(memberId) }));
     const sizes = members.map(({ status: { memberId, name, role, dbSize, dbSizeInUse }, quota }) => ({

@@ -17,7 +17,7 @@ import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT 
 import { selectCluster, distinctMembers, type Identity, combineEndpointErrors } from './cluster-selection.ts';
 import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clusters.ts';
-import { hasLeader, isVoter, leaderOf, onlyLearnersNote } from './quorum.ts';
+import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
 import { abortAfter, isTimeUp, withTimeout } from '../../util/timeouts.ts';
@@ -156,7 +156,11 @@ class ClusterProbe {
     // Without quorum, each status would first wait for an authentication.
     const divergence = this.#quorumOf(members) ? await detectDivergence({ members, voters: voterCount }, resample, signal) : undefined;
     this.#checkSignal();
-    const alarms = [...found.values()].flatMap((status) => status.alarms);
+    // A voter that is cut off does not learn that NOSPACE was disarmed.
+    const partitioned = new Set(partitionedIn({ members }).map(({ memberId }) => memberId));
+    const alarms = [...found.values()].flatMap((status) =>
+      status.alarms.filter(({ type }) => type !== 'NOSPACE' || !partitioned.has(status.memberId)),
+    );
     return {
       cluster: this.#access.name,
       clusterId,

@@ -40,6 +40,12 @@ export function hasLeader(members: readonly Member[]): boolean {
   return members.some(({ status }) => status !== undefined && isVoter(status) && status.leader !== 0n);
 }
 
+/** Returns the voters without a leader, if another voter has one. Their sizes and alarms are stale. */
+export function partitionedIn({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
+  if (!hasLeader(members)) return [];
+  return members.flatMap(({ status }) => (status !== undefined && isVoter(status) && status.leader === 0n ? [status] : []));
+}
+
 /** Returns the leader that most voters report. If possible, only voters in the quorum count. */
 export function leaderOf(members: readonly Member[]): bigint | undefined {
   const voters = members.filter(({ learner }) => !learner);

@@ -7,7 +7,7 @@ import { WardenError } from '../../errors.ts';
 import { type KeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
 import { isTooLargeError } from './keys-client.ts';
 import type { LiveRangeBounds } from './live-range.ts';
-import { withMember } from '../client/member-client.ts';
+import { type MemberClient, withMember } from '../client/member-client.ts';
 import type { PageRequest, RangePage } from '../transport/range-page.ts';
 import type { ClusterAccess } from '../types.ts';
 
@@ -66,6 +66,11 @@ export function readLiveData(access: ClusterAccess, endpoint: string, scan: Live
   return withMember(access, endpoint, (client) =>
     readKeys((request) => client.page({ ...request, serializable: true }, signal), scan, signal),
   );
+}
+
+/** Counts the keys that existed at this revision. etcd reads only its index for that. */
+export async function countKeys(client: MemberClient, revision: bigint, signal: AbortSignal): Promise<bigint> {
+  return (await client.page({ key: NUL, rangeEnd: NUL, revision, countOnly: true, serializable: true }, signal)).count;
 }
 
 export async function readKeys(range: Range, scan: LiveScan, signal: AbortSignal): Promise<LiveScanResult> {

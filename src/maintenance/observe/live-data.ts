@@ -1,5 +1,6 @@
 /** Measures the live keys of a cluster near its quota: their total size, the largest prefixes, and the largest writer. */
-import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/live-data.ts';
+import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData, countKeys } from '../../etcd/kv/live-data.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
@@ -15,6 +16,8 @@ const MIN_COVERAGE = 0.25;
 
 /** The writes in this last part of the history show who fills the database now. */
 const RECENT_DIVISOR = 10n;
+/** Of those, at most this many show whether keys are still being added. */
+const LATEST_REVISIONS = 1000n;
 /** Below this share of the live data, those writes are only heartbeats. */
 const MIN_RECENT_SHARE = 0.01;
 
@@ -40,6 +43,7 @@ export async function measureLiveData(
   if (endpoint === undefined) return undefined;
   const { revision = 0n, compactRevision = 0n } = state;
   const recentRevision = revision - (revision - compactRevision) / RECENT_DIVISOR;
+  const latestRevision = revision - recentRevision > LATEST_REVISIONS ? revision - LATEST_REVISIONS : recentRevision;
   const keyPrefixOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);
   // The full scan is the first pass. If it runs out of time, a second pass samples all prefixes.
   const passes: Pass[] = [];
@@ -76,10 +80,30 @@ export async function measureLiveData(
         keys: Math.round(keys),
         bytes: Math.round(bytes),
       })),
+      isGrowing: await areKeysAdded(access, endpoint, { from: latestRevision, to: revision }, signal),
       writer: largestOfLiveKeys(found.writers),
       recentWriter: isRecentTelling ? recent : undefined,
       historyWriter,
     };
+  } catch {
+    signal.throwIfAborted();
+    return undefined;
+  }
+}
+
+/** Whether these revisions have added at least one key for every two of them. Undefined if one of them is compacted. */
+async function areKeysAdded(
+  access: ClusterAccess,
+  endpoint: string,
+  { from, to }: { readonly from: bigint; readonly to: bigint },
+  signal: AbortSignal,
+): Promise<boolean | undefined> {
+  if (from >= to) return undefined;
+  try {
+    const [before, after] = await withMember(access, endpoint, (client) =>
+      Promise.all([countKeys(client, from, signal), countKeys(client, to, signal)]),
+    );
+    return 2n * (after - before) >= to - from;
   } catch {
     signal.throwIfAborted();
     return undefined;

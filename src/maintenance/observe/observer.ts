@@ -18,9 +18,11 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
 import { pausesWholeCluster } from '../planner/free-pages.ts';
 import { isLimitedByQuota, needsLiveCount } from '../planner/quota/pressure.ts';
+import { partitionedAmong, withoutPartitioned } from '../planner/partition.ts';
+import { PartitionTimer } from '../partition-timer.ts';
 import { readAutoCompaction } from './auto-compaction.ts';
 import { fetchLeases } from './leases.ts';
-import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
+import type { AlarmState, ClusterState, MaintenanceHistory, MemberState, RevisionMark } from '../planner/types.ts';
 import type { Observation } from '../types.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
@@ -39,6 +41,8 @@ export interface ObserverOptions {
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
   readonly growth?: (state: ClusterState) => ClusterState['growth'];
+  /** For how long the daemon has seen each voter cut off from its peers, by member ID. */
+  readonly partitionedMs?: Readonly<Record<string, number>> | undefined;
   readonly readDisks?: ReadDisks | undefined;
   /** An operator has requested a defragmentation, whatever the thresholds say. */
   readonly defragments?: boolean;
@@ -67,6 +71,7 @@ export function openObserver(options: ObserverOptions): Observer {
   const access = withShortTimeouts(options.access);
   const metrics = openMetrics(access, options.cluster.maintenance.metrics);
   const closed = new AbortController();
+  const partitions = new PartitionTimer(performance.now(), options.partitionedMs);
   let { first } = options;
   let autoCompaction: Promise<ClusterState['autoCompaction']> | undefined;
 
@@ -100,7 +105,7 @@ export function openObserver(options: ObserverOptions): Observer {
       [isNearQuota, isFragmented].some((crosses) => crosses(sizesOf(state), cluster.maintenance));
     const mayDefragment = options.defragments === true || alarms.length > 0 || past.ended !== undefined || observed.some(isDue);
     const disks = mayDefragment ? await options.readDisks?.(view, signal) : undefined;
-    const members = observed.map(({ state }) => {
+    const members = disregardPartitioned(observed.map(({ state }) => state)).map((state) => {
       const disk = disks?.get(state.id);
       return disk === undefined ? state : { ...state, disk };
     });
@@ -129,6 +134,13 @@ export function openObserver(options: ObserverOptions): Observer {
       past,
     };
     return { state: await withDetails({ ...state, growth: options.growth?.(state) }, view, signal), notes };
+  }
+
+  function disregardPartitioned(members: readonly MemberState[]): readonly MemberState[] {
+    const ids = partitionedAmong(members).map(({ id }) => id);
+    partitions.observe(ids, performance.now());
+    const durations = partitions.durationsAt(performance.now());
+    return withoutPartitioned(members, (id) => durations[id] ?? 0);
   }
 
   /** Adds the facts that most rounds do not need. */
@@ -170,7 +182,7 @@ function withShortTimeouts(access: ClusterAccess): ClusterAccess {
 /** With quorum, reads the alarms from the leader or one other voter. Otherwise takes them from the statuses of all members. */
 async function fetchAlarms(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AlarmState[]> {
   const voters = statusesOf(view)
-    .filter(({ role }) => role !== 'learner')
+    .filter(({ role, leader }) => role !== 'learner' && leader !== 0n)
     .sort((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
   for (const { endpoint } of view.quorum ? voters.slice(0, 2) : []) {
     try {

@@ -1,8 +1,10 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, passed, refused, asWarning, type Check, type Purpose } from './check.ts';
+import { PARTITION_CERTAIN_MS } from './partition.ts';
 import type { MemberGauges, MemberState } from './types.ts';
-import { isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
+import { awaitsPartitioned, isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
 
 interface GaugeRule {
   readonly rule: Check['rule'];
@@ -116,8 +118,12 @@ function down(purpose: Purpose, view: View): readonly Check[] {
       return refused('member-down', text, { member: name, hint: unknown.hint });
     }
     if (member.neverStarted && !view.degraded) return neverStarted(purpose, name, view);
-    const message = `${name} does not respond: ${member.error ?? 'reason unknown'}`;
+    const message = `${name} ${member.partitioned === true ? 'is cut off from its peers' : 'does not respond'}: ${member.error ?? 'reason unknown'}`;
     if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', message, { member: name });
+    if (awaitsPartitioned(view)) {
+      const hint = `after ${formatDurationShort(PARTITION_CERTAIN_MS)} in this state, it counts as down, and NOSPACE recovery continues without it`;
+      return refused('leader-unclear', message, { member: name, hint });
+    }
     if (view.degraded && mayBeDefragmenting(member)) {
       return refused(
         'member-down',
@@ -149,12 +155,13 @@ function exitedDuringDefrag({ id }: MemberState, { state: { past } }: View): boo
 }
 
 /** Replacement is not suggested while another member is down or joining, because it would be refused. */
-function memberDownHint({ name }: MemberState, view: View, all: string | undefined): string {
+function memberDownHint({ name, partitioned }: MemberState, view: View, all: string | undefined): string {
   const { members, down, noSpace } = view;
   const isReplaceable = down.length === 1 && members.every(({ voter, neverStarted }) => voter && !neverStarted);
   const replace = isReplaceable ? `, or replace it: ${memberCommand('replace', name, view)}` : '';
   const recovery = `; NOSPACE recovery then continues${all === undefined ? '' : `. Or recover without it, although each defragmentation may pause the cluster: ${all}`}`;
-  return `start ${name}${replace}${noSpace.length > 0 ? recovery : ''}`;
+  const remedy = partitioned === true ? `restore the network between ${name} and the peer ports of the others` : `start ${name}`;
+  return `${remedy}${replace}${noSpace.length > 0 ? recovery : ''}`;
 }
 
 /** This voter counts toward quorum, but it has no data, so it cannot be too full. */

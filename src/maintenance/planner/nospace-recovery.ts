@@ -23,7 +23,7 @@ import type { AlarmState } from './types.ts';
 import { isZeroId, isStreaming, isWithin, memberCommand, type View } from './view.ts';
 
 /** Measured from the start of the round. A stalled reader must not block recovery forever. */
-const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
+export const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
 
 export function planRecovery(view: View): Decision {
   const rolling = defragmentation(view.up, 'recovery', view);
@@ -40,8 +40,8 @@ export function planRecovery(view: View): Decision {
 }
 
 /** etcd cannot reuse the pages that a compaction frees until readers of older snapshots have finished. */
-export function snapshotWait(view: View, checks: readonly Check[]): Decision | undefined {
-  const atMostMs = view.request.since + SNAPSHOT_WAIT_TIMEOUT_MS - view.state.nowMs;
+export function snapshotWait(view: View, checks: readonly Check[], spareMs = Infinity): Decision | undefined {
+  const atMostMs = Math.min(Math.ceil(spareMs), view.request.since + SNAPSHOT_WAIT_TIMEOUT_MS - view.state.nowMs);
   const members = view.voters.filter(isStreaming).map(({ id }) => id);
   if (members.length === 0 || atMostMs <= 0) return undefined;
   return unlessRefused({ kind: 'await-snapshot', members, atMostMs }, checks);

@@ -14,7 +14,7 @@ import { plan } from './plan.ts';
 
 // By default, every run checks the same few cases. PLANNER_RUNS=100000 checks more, and different ones each time.
 const SOAK = process.env['PLANNER_RUNS'];
-const RUNS = SOAK === undefined ? { seed: 20_261_122, numRuns: 600 } : { numRuns: Number(SOAK) };
+const RUNS = SOAK === undefined ? { seed: 20_261_122, numRuns: 900 } : { numRuns: Number(SOAK) };
 
 describe('for random clusters', () => {
   test('an action violates no invariant, and a plan without an action has a reason', () => {

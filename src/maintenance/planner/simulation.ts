@@ -2,7 +2,7 @@
 import { predictedPauseMs } from './defrag-rate.ts';
 import { sizesOf, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, MemberState, MaintenanceHistory, Policy } from './types.ts';
-import { pastCutOf } from './quota/cut.ts';
+import { pastCutOf } from './quota/cut-result.ts';
 import { leastBytesOf } from './live-data.ts';
 
 /** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
@@ -20,7 +20,7 @@ export function simulateStep(action: Action, before: ClusterState, policy: Polic
       const { cut } = action;
       if (cut !== undefined) {
         const after = withMembers((member) => ({ ...member, dbSizeInUse: Math.min(member.dbSizeInUse, cut.targetBytes) }));
-        return { ...after, compactRevision: revision, past: { ...past, compaction, cut: pastCutOf(cut, revision, after) } };
+        return { ...after, compactRevision: revision, past: { ...past, compaction, cut: pastCutOf(cut, revision, before, after) } };
       }
       const isNoSpaceActive = alarms.some(({ type }) => type === 'NOSPACE');
       return {

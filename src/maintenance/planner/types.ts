@@ -49,6 +49,8 @@ export interface MemberState {
   readonly silent: boolean;
   /** The member is certainly down: its host refuses connections, or neither this host nor its peers reach it. */
   readonly stopped: boolean;
+  /** The voter responds, but is cut off from its peers. It does not count as `reachable`, and after a while as `stopped` (partition.ts). */
+  readonly partitioned?: true;
   /**
    * Set if this host cannot query the member, or only through a proxy, although it may be healthy. `isRunning`: there is
    * evidence that it runs, so it cannot be treated as down.
@@ -132,6 +134,10 @@ export interface CutStep {
   readonly headRevision: string;
   /** The bytes in use that the round aims at. */
   readonly targetBytes: number;
+  /** The bytes that it must free for that. */
+  readonly excessBytes: number;
+  /** The bytes that the daemon has measured in the revisions that the step removes. */
+  readonly measuredBytes: number;
   /** The step removes history that its owner may still want. */
   readonly isEarly: boolean;
 }
@@ -141,12 +147,25 @@ export interface PastCut {
   readonly revision: bigint;
   readonly step: number;
   readonly headRevision: bigint;
+  /** Records of earlier versions lack this field and the next two. */
+  readonly tookMs?: number;
+  /** The members that freed much less than another one. */
+  readonly freedLess?: readonly string[];
+  /** No member freed the bytes that were known to be in the removed revisions. */
+  readonly wasInVain?: true;
   /** The time of the last step with `isEarly`. */
   readonly earlyMs?: number | undefined;
   /** Who filled the history at that time. */
   readonly writer?: TopWriter | undefined;
   /** The bytes that stayed in use when a cut had removed all history, and the number of live keys at that time. */
   readonly floor?: { readonly atMs: number; readonly bytes: number; readonly keys: number } | undefined;
+}
+
+/** Until this revision, clients had written this many bytes, counted from the daemon's first probe. */
+export interface WrittenMark {
+  /** A decimal string, so that a job request is plain JSON. */
+  readonly revision: string;
+  readonly bytes: number;
 }
 
 /** How fast the bytes in use grow on the fullest member. */
@@ -156,6 +175,8 @@ export interface Growth {
   readonly horizonMs: number;
   /** The growth since a round last examined the cluster. */
   readonly addedBytes: number;
+  /** Set only by a daemon, oldest first. */
+  readonly written?: readonly WrittenMark[];
   /** Set only for the run of a timer. */
   readonly sinceLastRunMs?: number;
 }
@@ -260,6 +281,8 @@ export interface ClusterState {
         readonly storedBytes?: number | undefined;
         /** An estimate of the same, if `whole` is false and enough keys were read or sampled. */
         readonly estimatedBytes?: number | undefined;
+        /** Most of the latest revisions have added keys, instead of replacing values. Both key counts are exact. */
+        readonly isGrowing?: boolean | undefined;
         /** The largest prefixes, as text. If `whole` is false, their sizes are estimates. */
         readonly largest?: readonly { readonly prefix: string; readonly keys: number; readonly bytes: number }[];
         /**

@@ -6,8 +6,9 @@
  * queried, its bytes in use must stop falling.
  *
  * Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
- * pages count only after up to three more commits. Without writes there are no commits. The last three revisions are
- * therefore compacted one at a time: each compaction is a commit on every member, and etcd allows it under NOSPACE.
+ * pages count only after up to three more commits. While clients write, those follow within a moment. Otherwise the
+ * last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
+ * under NOSPACE. But each also scans all keys.
  */
 import { AGAIN, poll } from '../../util/polling.ts';
 import { formatBytes } from '../../util/units.ts';
@@ -15,11 +16,13 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { isOwnCompaction } from '../planner/compactor.ts';
-import { pastCutOf } from '../planner/quota/cut.ts';
+import { pastCutOf } from '../planner/quota/cut-result.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
+import { areClientsWriting, awaitCommits, STALE_COMMITS } from './commits.ts';
 import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
-const SINGLE_STEP_REVISIONS = 3n;
+/** A cut waits for the slower members as long as the first one took, and at least this long. */
+const MIN_GRACE_MS = 2_000;
 /** Used to compute the timeout. etcd sleeps 10 ms after every 1000 keys (--compaction-sleep-interval). */
 const SLOWEST_BYTES_PER_SECOND = 5e6;
 /** etcd commits at least every 100 ms, so falling sizes show within this many probes. */
@@ -40,17 +43,18 @@ export async function compact(
   events.progress({ step: 'compact', message: `compacting the history before revision ${text}` });
   crashPoint('before-compact');
   const before = state.compactRevision ?? 0n;
-  let reached = before;
-  if (revision - SINGLE_STEP_REVISIONS > before) {
-    reached = revision - SINGLE_STEP_REVISIONS;
-    await compactOnce(reached, context, timeoutMs);
-    await confirmOnEachMember(reached, state, context, timeoutMs);
-  }
-  while (++reached < revision) await compactOnce(reached, context, timeoutMs);
+  const isWritten = await areClientsWriting(state, context);
+  if (!isWritten) await approach(revision, state, context, timeoutMs);
   const outcome = await compactOnce(revision, context, timeoutMs);
   crashPoint('after-compact');
-  const isConfirmed = await confirmOnEachMember(revision, state, context, timeoutMs);
-  const after = await waitUntilQuiet(context, timeoutMs, isConfirmed ? 1 : QUIET_PROBES);
+  // Clients keep filling the other members, so one slow member must not hold up a cut.
+  const graceMs = cut === undefined ? timeoutMs : Math.max(MIN_GRACE_MS, Math.round(performance.now() - started));
+  const isConfirmed = await confirmOnEachMember(revision, state, context, graceMs);
+  if (isWritten) await awaitCommits(state, context);
+  const after =
+    cut === undefined
+      ? await waitUntilQuiet(context, timeoutMs, isConfirmed ? 1 : QUIET_PROBES)
+      : (await context.probe(context.signal)).state;
   // The compacted revision, if a member reports it, is more reliable than the response.
   if (after.compactRevision === undefined ? outcome === 'unclear' : after.compactRevision < revision) {
     throw unexpectedResult(
@@ -73,9 +77,21 @@ export async function compact(
     revision,
     ...(newest && { newest }),
     ...(isOneOff && { oneOff: true }),
-    ...(cut && { cut: pastCutOf(cut, revision, after) }),
+    ...(cut && { cut: pastCutOf(cut, revision, state, after) }),
   });
   return { action: 'compact', member: undefined, tookMs, revision: text, message };
+}
+
+/** Compacts up to just below the revision, and then one revision at a time, for the commits that this causes. */
+async function approach(revision: bigint, state: ClusterState, context: StepContext, timeoutMs: number): Promise<void> {
+  const bulk = revision - BigInt(STALE_COMMITS);
+  let reached = state.compactRevision ?? 0n;
+  if (bulk > reached) {
+    reached = bulk;
+    await compactOnce(reached, context, timeoutMs);
+    await confirmOnEachMember(reached, state, context, timeoutMs);
+  }
+  while (++reached < revision) await compactOnce(reached, context, timeoutMs);
 }
 
 /**

@@ -57,8 +57,8 @@ export async function waitUntilServing(member: MemberState, context: StepContext
 }
 
 /** A blocked member still accepts connections. A dead member, or the proxy in front of it, does not. */
-export function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges' | 'unknown'> | undefined): boolean {
-  if (member === undefined || member.reachable || member.silent) return false;
+export function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges' | 'unknown' | 'partitioned'> | undefined): boolean {
+  if (member === undefined || member.reachable || member.silent || member.partitioned === true) return false;
   const isConnectedToPeers = member.unknown?.isRunning === true;
   return !isConnectedToPeers && member.gauges?.defragInflight !== true;
 }

@@ -3,7 +3,9 @@
  * Free pages are reused, the file never shrinks, and a write is refused if the file would reach the quota.
  */
 import { plan } from '../../../src/maintenance/planner/plan.ts';
-import { pastCutOf } from '../../../src/maintenance/planner/quota/cut.ts';
+import { withoutPartitioned } from '../../../src/maintenance/planner/partition.ts';
+import { pastCutOf } from '../../../src/maintenance/planner/quota/cut-result.ts';
+import { stepMsOf } from '../../../src/maintenance/planner/quota/depth.ts';
 import { growthSinceLastRun, GrowthTracker } from '../../../src/maintenance/planner/quota/growth.ts';
 import { noticesOf } from '../../../src/maintenance/planner/quota/notices.ts';
 import type { ClusterState, Growth, Notice } from '../../../src/maintenance/planner/types.ts';
@@ -27,18 +29,23 @@ export interface Story {
   readonly timerSeconds?: number;
   /** Both compact every five minutes, to the revision of five minutes before. */
   readonly compactor?: 'kubernetes' | 'etcd' | undefined;
-  readonly isMemberDown?: boolean;
+  /** What is wrong with the third member. With `holds-pages`, it frees nothing, and no metric says why. */
+  readonly trouble?: 'down' | 'partitioned' | 'holds-pages' | undefined;
+  /** A compaction scans 40 000 keys in a second. */
+  readonly keys?: number;
+  /** The first revisions, which created the live keys and contain no history. */
+  readonly liveRevisions?: number;
 }
 
 export interface Outcome {
   refusedSeconds: number;
   /** The share of the quota in use before each round that has cut, that of the history after it, and the share of the revisions that stayed. */
-  readonly cuts: { readonly inUse: number; readonly kept: number; readonly keptRevisions: number }[];
+  readonly cuts: { readonly inUse: number; readonly kept: number; readonly keptRevisions: number; readonly steps: number }[];
   readonly notices: (Notice & { readonly second: number })[];
 }
 
 const JOB_START_SECONDS = 3;
-const USUAL_PROBE_SECONDS = 90;
+const SCANNED_KEYS_PER_SECOND = 40_000;
 const COMPACTOR_SECONDS = 300;
 
 export function simulate(story: Story): Outcome {
@@ -56,8 +63,9 @@ function runDaemon(cluster: GrowingCluster): void {
       const { growth } = tracker;
       tracker.markPlanned();
       cluster.pass(JOB_START_SECONDS);
-      cluster.trim(growth);
-    } else cluster.pass(Math.min(USUAL_PROBE_SECONDS, Math.ceil(tracker.probeIntervalMs / 1000)));
+      const steps = cluster.trim(growth);
+      tracker.markFinished({ stepMs: stepMsOf(cluster.state()), wasCut: steps > 0 });
+    } else cluster.pass(Math.floor(tracker.probeIntervalMs / 1000));
   }
 }
 
@@ -81,6 +89,8 @@ class GrowingCluster {
   #live: number;
   #history: number;
   #file: number;
+  /** What would be in use without any compaction. */
+  #unfreed: number;
   #revision: number;
   #compacted = 0;
   #compactorTarget = 0;
@@ -90,8 +100,13 @@ class GrowingCluster {
     this.#live = story.live * QUOTA;
     this.#history = story.history * QUOTA;
     this.#file = this.inUse;
-    this.#revision = story.revisions;
-    this.#runs = [{ last: story.revisions, bytesEach: this.#history / story.revisions }];
+    const { liveRevisions = 0, revisions } = story;
+    this.#revision = liveRevisions + revisions;
+    this.#runs = [
+      { last: liveRevisions, bytesEach: 0 },
+      { last: this.#revision, bytesEach: this.#history / revisions },
+    ];
+    this.#unfreed = this.inUse;
   }
 
   get inUse(): number {
@@ -112,42 +127,56 @@ class GrowingCluster {
     }
   }
 
-  /** Each compaction takes a second. */
-  trim(growth: Growth | undefined): void {
+  /** A compaction frees its space when it has scanned the live keys. @returns the number of steps */
+  trim(growth: Growth | undefined): number {
     const before = this.state(growth);
     const inUse = this.inUse / QUOTA;
     let steps = 0;
-    for (; ; steps++) {
-      const { action } = plan(this.state(growth), POLICY, { kind: 'trim', since: before.nowMs });
+    for (; !this.hasEnded; steps++) {
+      const planned = this.state(growth);
+      const { action } = plan(planned, POLICY, { kind: 'trim', since: before.nowMs });
       if (action === undefined) break;
       if (action.kind !== 'compact' || action.cut === undefined || steps > 40) throw new Error(`step ${steps}: ${JSON.stringify(action)}`);
-      this.pass(1);
+      this.pass(Math.ceil(this.#keys / SCANNED_KEYS_PER_SECOND));
       const revision = BigInt(action.revision);
       this.#compact(Number(revision));
-      const cut = pastCutOf(action.cut, revision, this.state(growth));
+      const cut = pastCutOf(action.cut, revision, planned, this.state(growth));
       this.past = withChange(this.past, { kind: 'compacted', atMs: cut.atMs, revision, oneOff: true, cut });
     }
     const keptRevisions = (this.#revision - this.#compacted) / Number(before.revision - before.compactRevision!);
-    if (steps > 0) this.outcome.cuts.push({ inUse, kept: this.#history / QUOTA, keptRevisions });
+    if (steps > 0) this.outcome.cuts.push({ inUse, kept: this.#history / QUOTA, keptRevisions, steps });
     for (const notice of noticesOf(before, this.state(growth), POLICY)) this.outcome.notices.push({ ...notice, second: this.second });
+    return steps;
+  }
+
+  get #keys(): number {
+    return this.#story.keys ?? 1000;
   }
 
   state(growth?: Growth): ClusterState {
-    const { compactor, isMemberDown } = this.#story;
-    const down = { reachable: false, stopped: true, readMs: undefined, dbSize: 0, dbSizeInUse: 0 };
+    const { compactor, trouble, load } = this.#story;
+    const healthy = { dbSize: this.#file, dbSizeInUse: this.inUse };
+    const held = Math.min(QUOTA - 1, this.#unfreed);
+    const third = {
+      down: { reachable: false, stopped: true, readMs: undefined, dbSize: 0, dbSizeInUse: 0 },
+      partitioned: { leader: '', readMs: undefined, dbSize: QUOTA - 1, dbSizeInUse: QUOTA - 1 },
+      'holds-pages': { dbSize: held, dbSizeInUse: held },
+    };
+    const isGrowing = (load(this.second).live ?? 0) > (load(this.second).history ?? 0);
     const writer = { writer: 'hoarder', place: 'Secret', bytes: 1, totalBytes: 1 };
-    return clusterOf(3, {
-      each: (number) => (number === 3 && isMemberDown === true ? down : { dbSize: this.#file, dbSizeInUse: this.inUse }),
+    const state = clusterOf(3, {
+      each: (number) => (number === 3 && trouble !== undefined ? third[trouble] : healthy),
       nowMs: NOW_MS + this.second * 1000,
       revision: BigInt(this.#revision),
       compactRevision: BigInt(this.#compacted),
       kubernetes: compactor === 'kubernetes',
       autoCompaction: compactor === 'etcd' ? { ms: COMPACTOR_SECONDS * 1000 } : undefined,
       window: { configured: true, open: false, nextMs: undefined },
-      live: { keys: 1000, bytes: this.#live, storedBytes: this.#live, whole: true, writer },
+      live: { keys: this.#keys, isGrowing, bytes: this.#live, storedBytes: this.#live, whole: true, writer },
       past: this.past,
       growth,
     });
+    return { ...state, members: withoutPartitioned(state.members, () => 0) };
   }
 
   #write(): void {
@@ -163,6 +192,7 @@ class GrowingCluster {
     this.#runs.push({ last: this.#revision, bytesEach: (history * QUOTA) / revisions });
     this.#history += history * QUOTA;
     this.#live += live * QUOTA;
+    this.#unfreed += bytes;
     this.#file = Math.max(this.#file, this.inUse);
   }
 

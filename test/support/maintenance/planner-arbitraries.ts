@@ -1,5 +1,6 @@
 /** Random clusters for the maintenance planner, with the effects of actions and external events. */
 import fc from 'fast-check';
+import { withoutPartitioned } from '../../../src/maintenance/planner/partition.ts';
 import type { Action, ClusterState, MemberState, Policy, RoundRequest } from '../../../src/maintenance/planner/types.ts';
 import { clusterOf, HOUR_MS, MIB, MINUTE_MS, POLICY } from './planner.ts';
 import { NOW_MS } from './plans.ts';
@@ -65,8 +66,9 @@ const members = fc
     compacting: mostly(false, true),
     leads: mostly('same', 'none', 'self'),
     raftTerm: mostly(5n, 6n),
+    partitionedMs: mostly<number | undefined>(undefined, 0, 30_000),
   })
-  .map(({ sizes: own, behind, leads, absence, ...rest }): Partial<MemberState> & { leads: string } => ({
+  .map(({ sizes: own, behind, leads, absence, ...rest }): Partial<MemberState> & { leads: string; partitionedMs: number | undefined } => ({
     ...rest,
     ...own,
     // Metrics have their own address, which may respond even when the member does not.
@@ -113,7 +115,8 @@ export const states: fc.Arbitrary<ClusterState> = fc
     const leader = `${(given.leader % count) + 1}a`;
     const state = clusterOf(count, {
       each: (number) => {
-        const { leads, ...member } = given.members[number - 1]!;
+        const { leads, partitionedMs, ...member } = given.members[number - 1]!;
+        if (partitionedMs !== undefined) return { ...member, leader: '', readMs: undefined };
         return { ...member, leader: member.reachable !== true || leads === 'none' ? '' : leads === 'self' ? `${number}a` : leader };
       },
     });
@@ -124,6 +127,7 @@ export const states: fc.Arbitrary<ClusterState> = fc
     );
     return {
       ...state,
+      members: withoutPartitioned(state.members, (id) => given.members[Number.parseInt(id, 10) - 1]!.partitionedMs ?? 0),
       alarms: [
         ...(given.isFull ? given.noSpace : []).map((memberId) => ({ type: 'NOSPACE', memberId }) as const),
         ...(given.corrupt === undefined ? [] : [{ type: 'CORRUPT', memberId: given.corrupt } as const]),

@@ -99,6 +99,7 @@ export class DaemonRunner implements Runner {
       createExecutor: (config, logger) => this.#counted(this.#watchingBackups(createJobExecutor(config, logger))),
       observe: this.#counted(observeWithClient),
       readQuota: this.#counted(readQuotaFromMetrics),
+      openStatusClient: undefined,
       assess: this.#counted(assessWithClient),
       send: this.#counted(send),
     };

@@ -2,21 +2,34 @@ import { expect, test } from 'vitest';
 import { clusterConfig, fakeContext, maintenanceConfig, settle } from '../../../../test/support/daemon-fakes.ts';
 import { NOW_MS, roundOf } from '../../../../test/support/maintenance/plans.ts';
 import { WardenError } from '../../../errors.ts';
+import type { MemberStatus } from '../../../etcd/types.ts';
 import type { Observation } from '../observer.ts';
 import { QuotaGuard } from './guard.ts';
 import { NoticeLog } from './notice-log.ts';
 
 function guarding(percent: number, { enabled = true, disagree = false } = {}) {
   const fake = fakeContext(NOW_MS);
-  const member = { status: { dbSize: percent, dbSizeInUse: percent, revision: 1n }, quota: { bytes: 100, source: 'status' } };
-  const observation = { view: { clusterId: 1n }, members: [member], alarms: [] } as unknown as Observation;
+  const status = { clusterId: 1n, leader: 1n, alarms: [] as unknown[], dbSize: percent, dbSizeInUse: percent, revision: 1n };
+  const calls = { size: 0, cluster: 0 };
+  const observe = () => {
+    const members = [{ status: { ...status }, quota: { bytes: 100, source: 'status' } }];
+    guard.onObservation({ view: { clusterId: 1n }, members, alarms: status.alarms } as unknown as Observation);
+  };
+  const readSize = async () => {
+    calls.size += 1;
+    return { ...status } as unknown as MemberStatus;
+  };
   const guard: QuotaGuard = new QuotaGuard(clusterConfig({ maintenance: maintenanceConfig({ enabled }) }), {
     ...fake.context,
-    probe: async () => guard.onObservation(observation),
+    probe: async () => {
+      calls.cluster += 1;
+      observe();
+    },
+    openStatusClient: async () => ({ status: readSize, close: () => {} }),
     membersDisagree: () => disagree,
     notices: new NoticeLog(fake.context),
   });
-  guard.onObservation(observation);
+  observe();
   /** Returns the time until the next tick. */
   const tick = async () => {
     await settle();
@@ -24,24 +37,55 @@ function guarding(percent: number, { enabled = true, disagree = false } = {}) {
     await settle();
     return nextMs - fake.clock.now();
   };
-  return { ...fake, tick };
+  const pass = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) {
+      await tick();
+      await fake.clock.advance(1_000);
+    }
+    await tick();
+  };
+  return { ...fake, status, calls, tick, pass };
 }
 
-test('a small database causes no extra probe, and a fuller one is probed sooner', async () => {
-  expect(await guarding(5).tick()).toBeGreaterThan(90_000);
-  expect(await guarding(75).tick()).toBeCloseTo(12_000);
+test.each([
+  [0, 2],
+  [40, 6],
+  [75, 20],
+])('at %i % of the quota, the size is read %i times in 40 s, without probing the cluster', async (percent, size) => {
+  const { pass, calls } = guarding(percent);
+  await pass(40);
+  expect(calls).toEqual({ size, cluster: 0 });
+});
+
+test('an alarm in the status leads to one probe of the cluster', async () => {
+  const { pass, calls, status } = guarding(75);
+  status.alarms = [{ type: 'NOSPACE' }];
+  await pass(10);
+  expect(calls).toEqual({ size: 1, cluster: 1 });
 });
 
 test('a failed trim is retried within seconds, and one that could free nothing is not repeated', async () => {
-  const { tick, jobs, clock } = guarding(90);
+  const { tick, pass, jobs } = guarding(90);
   await tick();
   jobs.started[0]!.reject(new WardenError('timeout', 'no response'));
   expect(await tick()).toBe(1_000);
-  await clock.advance(1_000);
-  await tick();
+  await pass(1);
   jobs.started[1]!.resolve(roundOf('nothing'));
-  expect(await tick()).toBe(5_000);
+  await pass(10);
   expect(jobs.started).toHaveLength(2);
+});
+
+test('further growth ends the backoff after failed trims', async () => {
+  const { tick, pass, jobs, status } = guarding(85);
+  for (const [index, seconds] of [1, 2, 4, 8, 0].entries()) {
+    await tick();
+    jobs.started[index]!.reject(new WardenError('timeout', 'no response'));
+    await pass(seconds);
+  }
+  expect(await tick()).toBe(16_000);
+  Object.assign(status, { dbSize: 88, dbSizeInUse: 88, revision: 9n });
+  await pass(2);
+  expect(jobs.started).toHaveLength(6);
 });
 
 test('nothing is trimmed by a standby, without maintenance, or while members disagree', async () => {

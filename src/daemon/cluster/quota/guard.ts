@@ -5,15 +5,16 @@
 import type { ClusterConfig } from '../../../config/types.ts';
 import { asError, WardenError } from '../../../errors.ts';
 import { obstaclesOf } from '../../../maintenance/obstacles.ts';
-import { GrowthTracker } from '../../../maintenance/planner/quota/growth.ts';
+import { FASTEST_FILL_MS, GrowthTracker } from '../../../maintenance/planner/quota/growth.ts';
 import { fullestOf } from '../../../maintenance/planner/quota/pressure.ts';
 import type { RoundResult } from '../../../maintenance/types.ts';
-import { MAX_SLEEP_MS, retryDelayMs } from '../../clock.ts';
+import { retryDelayMs } from '../../clock.ts';
 import type { ClusterContext } from '../context.ts';
 import { recordAction } from '../job-metrics.ts';
 import { isActive } from '../leader-election.ts';
 import type { NoticeLog } from './notice-log.ts';
-import type { Observation } from '../observer.ts';
+import type { MemberWithQuota, Observation } from '../observer.ts';
+import { type OpenStatusClient, SizeProbe } from './size-probe.ts';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 60_000;
@@ -24,6 +25,8 @@ export interface GuardContext extends ClusterContext {
   /** Whether a proof found different data. A job that cannot read the stores in time would not know. */
   readonly membersDisagree: () => boolean;
   readonly notices: NoticeLog;
+  /** If undefined, sizes are known only from `probe`. */
+  readonly openStatusClient?: OpenStatusClient | undefined;
 }
 
 export class QuotaGuard {
@@ -31,16 +34,22 @@ export class QuotaGuard {
   #config: ClusterConfig;
   #tracker = new GrowthTracker();
   #clusterId: bigint | undefined;
+  readonly #sizeProbe: SizeProbe | undefined;
+  /** The fullest member. Undefined if there is nothing to guard. */
+  #watched: MemberWithQuota | undefined;
+  #watching: Promise<void> | undefined;
+  /** Ends the pause between two size probes early. */
+  #pause = new AbortController();
   /** This time and the next are on the monotonic clock. */
-  #probedMs = 0;
-  #retryMs = 0;
+  #sizeProbedMs = -Infinity;
+  #retryMs = Infinity;
   #failures = 0;
-  #isProbing = false;
   #round: Promise<void> | undefined;
 
   constructor(config: ClusterConfig, context: GuardContext) {
     this.#config = config;
     this.#context = context;
+    this.#sizeProbe = context.openStatusClient && new SizeProbe(context.openStatusClient);
   }
 
   configure(config: ClusterConfig): void {
@@ -50,41 +59,52 @@ export class QuotaGuard {
 
   onObservation({ view, members, alarms }: Observation): void {
     const { clock, wake } = this.#context;
-    const usage = fullestOf(members.map(({ status, quota }) => ({ ...status, quota })));
+    const fullest = fullestOf(members.map((member) => ({ ...member.status, ...member })));
     // Under an alarm, the maintenance schedule is responsible.
-    const isGuarded = usage !== undefined && alarms.length === 0;
-    if (!isGuarded || view.clusterId !== this.#clusterId) this.#tracker = new GrowthTracker();
+    this.#watched = alarms.length === 0 ? fullest?.member : undefined;
+    if (this.#watched === undefined || view.clusterId !== this.#clusterId) {
+      this.#tracker = new GrowthTracker();
+      this.#sizeProbedMs = -Infinity;
+    }
     this.#clusterId = view.clusterId;
-    this.#probedMs = clock.monotonicMs();
-    if (!isGuarded) return;
-    this.#tracker.observe({ ...usage, revision: usage.member.revision }, this.#probedMs);
-    if (this.#tracker.isRoundDue || this.#tracker.probeIntervalMs < MAX_SLEEP_MS) wake();
+    if (this.#watched === undefined) return;
+    // This size is seconds old if the probe has waited for a member that is down.
+    const hasNewerSize = clock.monotonicMs() - this.#sizeProbedMs < FASTEST_FILL_MS;
+    if (!hasNewerSize) this.#track(this.#watched);
+    if (this.#watching === undefined && this.#sizeProbe !== undefined && this.#mayAct) wake();
   }
 
-  /** Starts a round or a probe if one is due. @returns when to call this again */
+  /** Starts a round if one is due. @returns when to call this again */
   tick(nowMs: number): number {
-    if (!this.#mayAct || this.#round !== undefined || this.#isProbing) return Infinity;
-    const monotonicMs = this.#context.clock.monotonicMs();
-    const roundMs = this.#tracker.isRoundDue ? this.#retryMs : Infinity;
-    const probeMs = this.#probedMs + this.#tracker.probeIntervalMs;
-    const waitMs = Math.min(roundMs, probeMs) - monotonicMs;
-    if (waitMs > 0) return nowMs + waitMs;
-    void (roundMs <= monotonicMs ? this.runIfDue() : this.#probe());
-    return Infinity;
+    if (!this.#mayAct) return Infinity;
+    if (this.#sizeProbe !== undefined && this.#watched !== undefined)
+      this.#watching ??= this.#watch(this.#sizeProbe).finally(() => (this.#watching = undefined));
+    if (this.#round !== undefined) return Infinity;
+    const retryInMs = this.#retryMs - this.#context.clock.monotonicMs();
+    if (retryInMs <= 0) {
+      this.#retryMs = Infinity;
+      this.#tracker.markUnplanned();
+    }
+    void this.runIfDue();
+    return retryInMs > 0 ? nowMs + retryInMs : Infinity;
   }
 
   /** Never rejects. */
   async runIfDue(): Promise<void> {
-    const { logger, wake } = this.#context;
-    if (!this.#mayAct || !this.#tracker.isRoundDue) return;
+    const { logger, probe, stopping, wake } = this.#context;
+    if (!this.#mayAct || this.#round !== undefined || !this.#tracker.isRoundDue) return;
     this.#round = this.#runRound().catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a trim job'));
     await this.#round;
     this.#round = undefined;
+    if (stopping.aborted) return;
+    this.#pause.abort();
     wake();
+    await probe(true);
   }
 
   async close(): Promise<void> {
-    await this.#round;
+    this.#pause.abort();
+    await Promise.all([this.#round, this.#watching]);
   }
 
   get #mayAct(): boolean {
@@ -92,29 +112,59 @@ export class QuotaGuard {
     return this.#config.maintenance.enabled && !stopping.aborted && isActive(leadership()) && !membersDisagree();
   }
 
-  async #probe(): Promise<void> {
-    const { probe, clock, wake } = this.#context;
-    this.#isProbing = true;
+  /** Has its own timer, because each tick of the scheduler wakes all parts of all clusters. */
+  async #watch(sizeProbe: SizeProbe): Promise<void> {
+    const { clock } = this.#context;
+    while (this.#mayAct && this.#watched !== undefined) {
+      this.#pause = new AbortController();
+      await clock.sleep(this.#tracker.probeIntervalMs, this.#pause.signal);
+      // During a compaction, the size says nothing about the growth.
+      if (this.#round === undefined) await this.#probeSize(sizeProbe);
+    }
+    sizeProbe.close();
+  }
+
+  async #probeSize(sizeProbe: SizeProbe): Promise<void> {
+    const { clock, probe, stopping } = this.#context;
+    const watched = this.#watched;
+    if (watched === undefined || !this.#mayAct) return;
+    const { endpoint, clusterId } = watched.status;
+    const status = await sizeProbe.fetchStatus(this.#config, endpoint, stopping);
+    if (stopping.aborted) return;
+    const isUsable = status?.clusterId === clusterId && status.leader !== 0n && status.alarms.length === 0;
+    if (isUsable) {
+      this.#sizeProbedMs = clock.monotonicMs();
+      this.#track({ status, quota: watched.quota });
+      return;
+    }
+    // A probe of all members finds the alarm, or another member to watch.
+    this.#sizeProbedMs = -Infinity;
     await probe(false);
-    this.#isProbing = false;
-    this.#probedMs = clock.monotonicMs();
-    wake();
+  }
+
+  #track({ status, quota }: MemberWithQuota): void {
+    const { clock, wake } = this.#context;
+    const usage = fullestOf([{ ...status, quota }]);
+    if (usage === undefined) return;
+    this.#tracker.observe({ ...usage, revision: status.revision }, clock.monotonicMs());
+    if (this.#tracker.isRoundDue) wake();
   }
 
   async #runRound(): Promise<void> {
-    const { queue, leadership, probe, stopping } = this.#context;
+    const { queue, leadership, stopping } = this.#context;
     const elected = leadership()?.role === 'leader';
     const request = { cluster: this.#config.name, work: { kind: 'trim' }, elected, growth: this.#tracker.growth } as const;
     this.#tracker.markPlanned();
+    this.#retryMs = Infinity;
     const round = await queue.submit({ kind: 'trim', request }).done;
     if (stopping.aborted) return;
     if (round instanceof WardenError) this.#retryLater(round.message);
     else this.#handleRound(round);
-    await probe(true);
   }
 
-  #handleRound({ actions, notices = [], quotaWarnings = [], failure, plan }: RoundResult): void {
+  #handleRound({ actions, notices = [], quotaWarnings = [], failure, plan, stepMs }: RoundResult): void {
     const { metrics, clock } = this.#context;
+    this.#tracker.markFinished({ stepMs, wasCut: actions.length > 0 });
     for (const action of actions) recordAction(metrics, this.#config.name, action, clock.now());
     this.#context.notices.report({ notices, quotaWarnings });
     const obstacle = failure ?? (plan.complete ? undefined : obstaclesOf(plan)[0]);
@@ -122,10 +172,10 @@ export class QuotaGuard {
     else this.#retryLater(obstacle.message);
   }
 
+  /** If the database keeps growing, the next round does not wait for this delay. */
   #retryLater(reason: string): void {
     const { clock, logger, random } = this.#context;
     this.#failures += 1;
-    this.#tracker.markUnplanned();
     this.#retryMs = clock.monotonicMs() + Math.min(MAX_RETRY_MS, retryDelayMs(FIRST_RETRY_MS, this.#failures, random));
     logger[this.#failures === 1 ? 'warn' : 'debug']({ reason }, 'cannot compact ahead of the quota now; the daemon will retry');
   }

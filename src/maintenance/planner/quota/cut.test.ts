@@ -54,8 +54,67 @@ describe('near the quota', () => {
   });
 
   test('the pages that a snapshot holds cause no cut, but the other members still do', () => {
-    expect(next(using(700, {}, (number) => (number === 1 ? { ...STREAMING, dbSizeInUse: 900 * MIB } : {})))).toBe('await snapshot 1a');
+    expect(next(using(700, {}, (number) => (number === 1 ? { ...STREAMING, dbSizeInUse: 900 * MIB } : {})))).toBeUndefined();
     expect(next(using(900, {}, (number) => (number === 1 ? STREAMING : {})))).toBe('compact 300');
+  });
+
+  test.each<[string, Partial<MemberState>]>([
+    ['sends a raft snapshot', { gauges: { ...STREAMING.gauges, snapshotStreams: 0, raftSnapshotInflight: true } }],
+    ['applies slowly', { raftAppliedIndex: 0n, raftIndex: 5_000n }],
+    ['fails a linearizable read', { readMs: undefined }],
+    ['still compacts', { compacting: true }],
+  ])('the size of a member that %s causes no cut, but its quota counts', (_, trouble) => {
+    const troubled = (changes: Partial<MemberState>) => (number: number) =>
+      number === 2 ? { ...trouble, dbSizeInUse: 900 * MIB, ...changes } : { raftIndex: 5_000n, raftAppliedIndex: 5_000n };
+    expect(next(using(700, {}, troubled({})))).toBeUndefined();
+    expect(next(using(700, {}, troubled({ quota: { bytes: 800 * MIB, source: 'status' } })))).toMatch(/^compact/);
+  });
+
+  test('if every member serves a snapshot, the cut waits for as long as there is time', () => {
+    const growing = (mibPerSecond: number) => ({ growth: { bytesPerSecond: mibPerSecond * MIB, horizonMs: 0, addedBytes: 0 } });
+    const actionAt = (mibPerSecond: number) =>
+      plan(
+        using(900, growing(mibPerSecond), () => STREAMING),
+        POLICY,
+        ROUTINE,
+      ).action;
+    expect(actionAt(10)).toMatchObject({ kind: 'await-snapshot', atMostMs: 7_000 });
+    expect(actionAt(50)).toMatchObject({ kind: 'compact' });
+  });
+
+  describe('with 300 MiB of history, of which the daemon has seen 200 being written after revision 900', () => {
+    const written = [
+      { revision: '900', bytes: 0 },
+      { revision: '1000', bytes: 200 * MIB },
+    ];
+    const withKeys = (keys: number, changes: Partial<ClusterState> = {}, isGrowing = false) =>
+      using(800, {
+        live: { ...live(500), keys, isGrowing },
+        growth: { bytesPerSecond: 2 * MIB, horizonMs: 0, addedBytes: 0, written },
+        ...changes,
+      });
+
+    test('a cheap step tries the earlier revisions first', () => {
+      expect(next(withKeys(100))).toBe('compact 416');
+    });
+
+    test('without time for another step, only the measured bytes count, and what clients write during the step', () => {
+      expect(next(withKeys(1_200_000))).toBe('compact 955');
+    });
+
+    test('a slow step that was measured counts, however few keys there are', () => {
+      expect(next(withKeys(100, { past: { ...EMPTY_PAST, cut: { ...CUT, tookMs: 36_000 } } }))).toBe('compact 955');
+    });
+
+    test('the cut goes no deeper for lack of time if clients mostly add keys', () => {
+      expect(next(withKeys(1_200_000, {}, true))).toBe('compact 905');
+    });
+
+    test('a step in vain ends the cut, unless time is running out', () => {
+      const past = { ...EMPTY_PAST, cut: { ...CUT, atMs: NOW_MS, headRevision: 1000n, wasInVain: true as const } };
+      expect(next(withKeys(100, { past }))).toBeUndefined();
+      expect(next(withKeys(1_200_000, { past }))).toMatch(/^compact/);
+    });
   });
 
   test('a member that has outgrown the assumed quota has a larger one', () => {
@@ -71,6 +130,10 @@ describe('near the quota', () => {
     const estimated = { live: { ...live(64), whole: false, estimatedBytes: 990 * MIB } };
     expect(next(using(900, estimated))).toBeUndefined();
     expect(next(using(980, estimated))).toMatch(/^compact/);
+  });
+
+  test('that estimate holds until NOSPACE if the number of keys grows too', () => {
+    expect(next(using(990, { live: { ...live(64), whole: false, estimatedBytes: 960 * MIB, isGrowing: true } }))).toBeUndefined();
   });
 
   test('bytes that an earlier cut could not free are not taken for history again, unless keys were deleted', () => {

@@ -1,6 +1,6 @@
 /**
- * Cuts the oldest history before the quota is reached. etcd does not report how many bytes a range of revisions takes,
- * so a round compacts a part, measures the result, and repeats that until enough is free.
+ * Cuts the oldest history before the quota is reached. A round compacts as far as should be enough (depth.ts), measures
+ * the result (cut-result.ts), and repeats that until enough is free.
  */
 import { formatBytes } from '../../../util/units.ts';
 import { isRefused, refused, unlessRefused, type Check, type Decision } from '../check.ts';
@@ -10,34 +10,48 @@ import { awaitCompaction, compacting } from '../defragmentation.ts';
 import { gatesFor } from '../gates.ts';
 import { snapshotWait } from '../nospace-recovery.ts';
 import { shareText } from '../thresholds.ts';
-import type { Action, ClusterState, CutStep, PastCut } from '../types.ts';
+import type { Action, PastCut } from '../types.ts';
 import { isStreaming, wasInRound, type View } from '../view.ts';
-import { fullestOf, hasHistoryWorthCutting, pressureOf, type Pressure } from './pressure.ts';
-
-/** If two steps were not enough, the bytes are in the newer revisions. These are the least shares of each step. */
-const MIN_STEP_SHARES = [0, 0, 0.25];
-const LATER_STEP_SHARE = 0.5;
-const MAX_STEP_SHARE = 0.9;
+import { depthOf, spareMsOf } from './depth.ts';
+import { hasHistoryWorthCutting, pressureOf, type Pressure } from './pressure.ts';
+import { holdsPages, settledSizesOf } from './settled-sizes.ts';
 
 /** @returns undefined if the history fits */
 export function planCut(view: View): Decision | undefined {
-  const fullest = pressureOf(view.members, view.state);
-  if (fullest === undefined || !isTooFull(fullest, view)) return undefined;
+  const settledSizes = settledSizesOf(view);
+  const pressure = pressureOf(settledSizes ?? view.members, view.state);
+  if (pressure === undefined || !isTooFull(pressure, view)) return undefined;
   if (view.policy.compaction === 'off')
     return settled(refused('compaction-off', 'maintenance.compaction is off', { hint: 'compact the history, or set it to `auto`' }));
-  if (!hasHistoryWorthCutting(fullest)) return settled(nothingToGain(fullest));
+  if (!hasHistoryWorthCutting(pressure)) return settled(nothingToGain(pressure));
 
   // A failed defragmentation is no reason to let the database fill up.
   const gates = gatesFor('compaction', view).filter(({ rule }) => rule !== 'backing-off');
-  if (isRefused(compacting(view))) return unlessRefused(awaitCompaction(view), gates);
-
-  // A member that serves a snapshot frees no page, so its size would call for one cut after another.
-  const measurable = view.members.filter((member) => !isStreaming(member));
-  const pressure = pressureOf(measurable, view.state);
-  if (pressure === undefined || !isTooFull(pressure, view)) return snapshotWait(view, gates) ?? heldBySnapshot(fullest, gates);
+  const wait = settledSizes === undefined ? waitForSizes(pressure, view, gates) : undefined;
+  if (wait !== undefined) return wait;
 
   const next = nextStepOf(pressure, view);
   return 'rule' in next ? settled(next) : unlessRefused(next, gates);
+}
+
+/** No member would show what a step has freed. @returns undefined if the step must run anyway */
+function waitForSizes(pressure: Pressure, view: View, gates: readonly Check[]): Decision | undefined {
+  if (isRefused(compacting(view))) return unlessRefused(awaitCompaction(view), gates);
+  const held = view.members.find(holdsPages);
+  const spareMs = spareMsOf(pressure, view.state);
+  // The pages of this step are then free as soon as the snapshot ends.
+  const cannotWait = spareMs <= 0 && cutInRound(view) === undefined;
+  if (held === undefined || cannotWait) return undefined;
+
+  const { name } = held;
+  const consequence = 'so a compaction would free no space there';
+  const reason = isStreaming(held)
+    ? refused('foreign-snapshot', `a client is still reading a snapshot from ${name}, ${consequence}`, {
+        member: name,
+        hint: 'wait, or find and stop that client',
+      })
+    : refused('raft-snapshot', `${name} is sending or receiving a raft snapshot, ${consequence}`, { member: name });
+  return snapshotWait(view, gates, spareMs) ?? { checks: gates, reasons: [reason] };
 }
 
 /** Once it has begun, a cut continues until it is at least halfway to its target. */
@@ -57,22 +71,21 @@ function nextStepOf(pressure: Pressure, view: View): Action | Check {
   const headRevision = earlier?.headRevision ?? state.revision;
   const compacted = state.compactRevision ?? state.past.compaction?.revision ?? 0n;
   if (compacted >= headRevision || compacted >= state.revision - 1n) return nothingToGain(pressure);
+  const hasTime = spareMsOf(pressure, state) > 0;
+  const mayGiveUp = hasTime || state.live?.isGrowing === true;
+  if (earlier?.wasInVain === true && mayGiveUp) return nothingToGain(pressure);
 
   const bound = tightestBoundOf(pressure, view);
   if (bound.revision <= compacted) return bound.refusal;
 
-  // History that its owner no longer wants goes first.
+  // History that its owner no longer wants goes first, and alone if that may be enough.
   const expired = expiredRevisionOf(view);
-  const revisions = Math.ceil(Number(state.revision - compacted) * shareToCut(pressure, step));
-  const wanted = step === 0 && expired > compacted ? expired : compacted + BigInt(Math.max(1, revisions));
-  const revision = wanted < bound.revision ? wanted : bound.revision;
-  const cut = { step, headRevision: String(headRevision), targetBytes: Math.floor(pressure.targetBytes), isEarly: revision > expired };
+  const triesExpired = step === 0 && hasTime && expired > compacted;
+  const allowed = { from: compacted, least: expired, most: triesExpired && expired < bound.revision ? expired : bound.revision };
+  const { revision, ...bytes } = depthOf(pressure, state, allowed, step);
+  const targetBytes = Math.floor(pressure.targetBytes);
+  const cut = { step, headRevision: String(headRevision), targetBytes, isEarly: revision > expired, ...bytes };
   return { kind: 'compact', revision: String(revision), why: `${inUseText(pressure)}, so the oldest history is removed`, cut };
-}
-
-function shareToCut({ inUseBytes, targetBytes, liveBytes }: Pressure, step: number): number {
-  const shareIfEven = (inUseBytes - targetBytes) / Math.max(1, inUseBytes - liveBytes);
-  return Math.min(MAX_STEP_SHARE, Math.max(shareIfEven, MIN_STEP_SHARES[step] ?? LATER_STEP_SHARE));
 }
 
 function expiredRevisionOf(view: View): bigint {
@@ -102,11 +115,6 @@ function nothingToGain(pressure: Pressure): Check {
   });
 }
 
-function heldBySnapshot({ member: { name } }: Pressure, checks: readonly Check[]): Decision {
-  const message = `a client is still reading a snapshot from ${name}, so a compaction would free no space there`;
-  return { checks, reasons: [refused('foreign-snapshot', message, { member: name, hint: 'wait, or find and stop that client' })] };
-}
-
 function settled(check: Check): Decision {
   return { checks: [check], reasons: [check], complete: true };
 }
@@ -114,27 +122,4 @@ function settled(check: Check): Decision {
 export function inUseText({ member, inUseBytes, quotaBytes }: Pressure): string {
   const quota = member.quota.source === 'default' ? 'an assumed quota' : 'its quota';
   return `${member.name} has ${shareText(inUseBytes / quotaBytes)} of ${quota} of ${formatBytes(quotaBytes)} in use`;
-}
-
-/** Returns what to record about a step, given the state of the cluster after it. */
-export function pastCutOf({ step, headRevision: head, isEarly }: CutStep, revision: bigint, after: ClusterState): PastCut {
-  const { nowMs: atMs, past } = after;
-  const headRevision = BigInt(head);
-  const isExhausted = revision >= headRevision - 1n;
-  const floor = isExhausted ? measuredFloorOf(after) : earlierFloorOf(after);
-  const writer = isEarly ? after.live?.historyWriter : past.cut?.writer;
-  return { atMs, revision, step, headRevision, earlyMs: isEarly ? atMs : past.cut?.earlyMs, writer, floor };
-}
-
-/** What clients wrote during the round is history again. */
-function measuredFloorOf(state: ClusterState): PastCut['floor'] {
-  const pressure = pressureOf(state.members, state);
-  if (pressure === undefined) return undefined;
-  return { atMs: state.nowMs, bytes: Math.max(0, Math.floor(pressure.inUseBytes - pressure.expectedBytes)), keys: state.live?.keys ?? 0 };
-}
-
-function earlierFloorOf({ past, members }: ClusterState): PastCut['floor'] {
-  const floor = past.cut?.floor;
-  const inUseBytes = fullestOf(members)?.inUseBytes ?? 0;
-  return floor !== undefined && floor.bytes <= inUseBytes ? floor : undefined;
 }

@@ -1,14 +1,14 @@
 /** Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer. */
-import type { ClusterState, Growth } from '../types.ts';
-import { fullestOf, hasGrownNotably, isUnderPressure, lowestLimitOf, type Usage } from './pressure.ts';
+import type { ClusterState, Growth, WrittenMark } from '../types.ts';
+import { fullestOf, hasGrownNotably, isUnderPressure, type Usage } from './pressure.ts';
+import { RESOLUTION_SHARE, withWrite } from './written.ts';
 
 /** The daemon probes often enough for a burst that would fill a whole quota in this time. */
-const FASTEST_FILL_MS = 120_000;
+export const FASTEST_FILL_MS = 30_000;
 /** Such a burst is noticed before it has passed this share of the quota. */
-const NOTICED_SHARE = 0.85;
-const MIN_QUIET_PROBE_MS = 5_000;
-const MIN_PROBE_MS = 1_000;
-/** The time for the next probe, the start of a job, and a few compactions. */
+const NOTICED_SHARE = 0.6;
+const MIN_PROBE_MS = 2_000;
+/** The time for the next probe, the start of a job, and counting the live keys. */
 const REACTION_MS = 15_000;
 /** A snapshot may begin at any time, and no page is freed until it has been read. */
 const SNAPSHOT_BYTES_PER_SECOND = 100e6;
@@ -20,7 +20,7 @@ const COPIED_WRITES = 12;
 const MAX_COPIED_MS = 60_000;
 /** A few large writes within one second are not a rate. */
 const MIN_RATE_SPAN_MS = 5_000;
-/** A compaction hides the growth between two probes, so the last rate fades instead of being replaced. */
+/** A writer that rests may start again, so the last rate fades instead of being replaced. */
 const RATE_HALF_LIFE_MS = 60_000;
 /** However fast a burst is, the daemon reserves at most this share of the quota for it. */
 const MAX_RESERVED_SHARE = 0.5;
@@ -36,12 +36,19 @@ const MAX_EXTRAPOLATION = 4;
 const RECENT_RUNS = 6;
 
 type Probed = Usage & { readonly revision: bigint };
+type Timed = Probed & { readonly atMs: number };
 
 /** Follows the probes of a daemon, and decides when it probes and plans again. All times are monotonic. */
 export class GrowthTracker {
-  #last: (Probed & { readonly atMs: number }) | undefined;
+  #last: Timed | undefined;
   #bytesPerSecond = 0;
   #msPerWrite = 0;
+  #stepMs = 0;
+  #written: readonly WrittenMark[] = [];
+  /** The most bytes in use since the last compaction. They go up and down by a few pages, which is no growth. */
+  #peakBytes = 0;
+  /** A round has compacted since the last probe. */
+  #wasCut = false;
   /** The bytes in use from which `addedBytes` counts. */
   #baseBytes = 0;
   /** The fewest bytes in use since the last round. Undefined once the pressure has ended. */
@@ -52,19 +59,35 @@ export class GrowthTracker {
     const usage = { inUseBytes, quotaBytes, revision, atMs };
     this.#last = usage;
     if (before === undefined || inUseBytes < EMPTY_SHARE * quotaBytes) this.#baseBytes = inUseBytes;
-    if (before === undefined) return;
 
-    const spanMs = atMs - before.atMs;
-    const hasGrown = revision > before.revision && inUseBytes > before.inUseBytes;
-    if (hasGrown) this.#msPerWrite = spanMs / Number(revision - before.revision);
-    const measured = ((inUseBytes - before.inUseBytes) * 1000) / Math.max(MIN_RATE_SPAN_MS, spanMs);
+    // After a restore, the same revisions stand for other writes.
+    const continues = before !== undefined && revision >= before.revision;
+    const wasCompacted = this.#wasCut || this.#peakBytes - inUseBytes > RESOLUTION_SHARE * quotaBytes;
+    const addedBytes = continues ? this.#measure(usage, before, wasCompacted) : 0;
+    this.#written = withWrite(continues ? this.#written : [], revision, addedBytes, quotaBytes);
+    this.#peakBytes = continues && !wasCompacted ? Math.max(this.#peakBytes, inUseBytes) : inUseBytes;
+    this.#wasCut = false;
+
+    if (!isUnderPressure(usage, this.growth)) this.#plannedBytes = undefined;
+    else if (this.#plannedBytes !== undefined) this.#plannedBytes = Math.min(this.#plannedBytes, inUseBytes);
+  }
+
+  /** Updates the rate. @returns the bytes that clients have written between the two probes */
+  #measure(now: Timed, before: Timed, wasCompacted: boolean): number {
+    const spanMs = Math.max(1, now.atMs - before.atMs);
+    const writes = Number(now.revision - before.revision);
+    const visibleBytes = Math.max(0, now.inUseBytes - this.#peakBytes);
+    // A compaction hides the growth. It has continued as far as the revisions have kept their pace.
+    const hiddenBytes = (this.#bytesPerSecond * Math.min(spanMs, writes * this.#msPerWrite)) / 1000;
+    const addedBytes = wasCompacted ? Math.max(visibleBytes, hiddenBytes) : visibleBytes;
+    if (writes > 0 && visibleBytes > 0) this.#msPerWrite = spanMs / writes;
+
+    const measured = (addedBytes * 1000) / Math.max(MIN_RATE_SPAN_MS, spanMs);
     const faded = this.#bytesPerSecond * 0.5 ** (spanMs / RATE_HALF_LIFE_MS);
     // Short spans add up to one rate.
     const carried = this.#bytesPerSecond * Math.max(0, 1 - spanMs / MIN_RATE_SPAN_MS);
     this.#bytesPerSecond = Math.max(faded, carried + measured);
-
-    if (!isUnderPressure(usage, this.growth)) this.#plannedBytes = undefined;
-    else if (this.#plannedBytes !== undefined) this.#plannedBytes = Math.min(this.#plannedBytes, inUseBytes);
+    return addedBytes;
   }
 
   get growth(): Growth | undefined {
@@ -72,9 +95,14 @@ export class GrowthTracker {
     const { inUseBytes, quotaBytes } = this.#last;
     const bytesPerSecond = this.#bytesPerSecond;
     const copiedMs = Math.min(MAX_COPIED_MS, COPIED_WRITES * this.#msPerWrite);
-    const neededMs = REACTION_MS + copiedMs + (inUseBytes / SNAPSHOT_BYTES_PER_SECOND) * 1000;
+    const neededMs = REACTION_MS + this.#stepMs + copiedMs + (inUseBytes / SNAPSHOT_BYTES_PER_SECOND) * 1000;
     const affordableMs = ((MAX_RESERVED_SHARE * quotaBytes) / bytesPerSecond) * 1000;
-    return { bytesPerSecond, horizonMs: Math.min(neededMs, affordableMs), addedBytes: inUseBytes - this.#baseBytes };
+    return {
+      bytesPerSecond,
+      horizonMs: Math.min(neededMs, affordableMs),
+      addedBytes: inUseBytes - this.#baseBytes,
+      written: this.#written,
+    };
   }
 
   get isRoundDue(): boolean {
@@ -93,20 +121,21 @@ export class GrowthTracker {
     if (isUnderPressure(usage, this.growth)) this.#plannedBytes = usage.inUseBytes;
   }
 
-  /** Call this if the round could not finish. */
+  /** Call this when a round has ended. */
+  markFinished({ stepMs, wasCut }: { readonly stepMs: number | undefined; readonly wasCut: boolean }): void {
+    this.#stepMs = stepMs ?? this.#stepMs;
+    this.#wasCut ||= wasCut;
+  }
+
+  /** Call this to repeat a round that could not finish. */
   markUnplanned(): void {
     this.#plannedBytes = undefined;
   }
 
-  /** Far from the quota, this is longer than the daemon's usual interval, so it causes no probe. */
   get probeIntervalMs(): number {
     if (this.#last === undefined) return Infinity;
     const { inUseBytes, quotaBytes } = this.#last;
-    const forBurstMs = Math.max(MIN_QUIET_PROBE_MS, (NOTICED_SHARE - inUseBytes / quotaBytes) * FASTEST_FILL_MS);
-    if (this.#bytesPerSecond === 0) return forBurstMs;
-    const belowLimitBytes = lowestLimitOf(this.#last, this.growth) - inUseBytes;
-    const stepBytes = Math.max(belowLimitBytes / 2, REPLAN_ROOM_SHARE * (quotaBytes - inUseBytes));
-    return Math.min(forBurstMs, Math.max(MIN_PROBE_MS, (stepBytes / this.#bytesPerSecond) * 1000));
+    return Math.max(MIN_PROBE_MS, (NOTICED_SHARE - inUseBytes / quotaBytes) * FASTEST_FILL_MS);
   }
 }
 
@@ -122,5 +151,6 @@ export function growthSinceLastRun({ past, members, nowMs }: ClusterState): Grow
   const gapsMs = times.slice(1).map((timeMs, index) => timeMs - times[index]!);
   const usualGapMs = gapsMs.sort((a, b) => a - b)[gapsMs.length >> 1] ?? spanMs;
   const intervalMs = Math.min(Math.max(spanMs, usualGapMs), MAX_EXTRAPOLATION * spanMs);
-  return { bytesPerSecond: (addedBytes * 1000) / spanMs, horizonMs: TIMER_MARGIN * intervalMs, addedBytes, sinceLastRunMs: spanMs };
+  const horizonMs = TIMER_MARGIN * intervalMs + (past.cut?.tookMs ?? 0);
+  return { bytesPerSecond: (addedBytes * 1000) / spanMs, horizonMs, addedBytes, sinceLastRunMs: spanMs };
 }

@@ -42,6 +42,8 @@ export interface Pressure extends Usage {
   readonly limitBytes: number;
   readonly targetBytes: number;
   readonly isImminent: boolean;
+  /** The estimate of the live data could be all that stands between a cut and NOSPACE. */
+  readonly doubtsEstimate: boolean;
 }
 
 /** Returns the member with the largest share of its quota in use, or undefined if no quota applies. */
@@ -63,7 +65,9 @@ export function pressureOf(members: readonly MemberState[], state: ClusterState)
   const isKubernetes = state.kubernetes === true;
   const expectedBytes = expectedBytesOf(state.growth, isKubernetes ? KUBERNETES_HISTORY_MS : Infinity);
   const isImminent = inUseBytes + expectedBytes >= IMMINENT_SHARE * quotaBytes;
-  const liveBytes = Math.min(inUseBytes, Math.max(countedBytesOf(fullest, state, isImminent), floorBytesOf(fullest.member, state)));
+  // A growing number of keys confirms the estimate.
+  const doubtsEstimate = isImminent && state.live?.isGrowing !== true;
+  const liveBytes = Math.min(inUseBytes, Math.max(countedBytesOf(fullest, state, doubtsEstimate), floorBytesOf(fullest.member, state)));
 
   const roomBytes = quotaBytes - liveBytes;
   const lastSafeBytes = liveBytes + Math.max(0, MAX_ROOM_SHARE * roomBytes - expectedBytes);
@@ -71,11 +75,11 @@ export function pressureOf(members: readonly MemberState[], state: ClusterState)
   // The API server's next compaction is minutes away, so it gets all the time that there is.
   const limitBytes = isKubernetes ? lastSafeBytes : Math.min(usualBytes, lastSafeBytes);
   const targetBytes = liveBytes + KEPT_SHARE * (limitBytes - liveBytes);
-  return { ...fullest, liveBytes, expectedBytes, limitBytes, targetBytes, isImminent };
+  return { ...fullest, liveBytes, expectedBytes, limitBytes, targetBytes, isImminent, doubtsEstimate };
 }
 
 /** The limit without any live data. Below it, nothing has to be counted or planned. */
-export function lowestLimitOf({ quotaBytes }: Usage, growth: Growth | undefined): number {
+function lowestLimitOf({ quotaBytes }: Usage, growth: Growth | undefined): number {
   return Math.min(CUT_SHARE * quotaBytes, MAX_ROOM_SHARE * quotaBytes - expectedBytesOf(growth));
 }
 
@@ -94,8 +98,8 @@ export function needsLiveCount({ alarms, members, growth }: ClusterState): boole
   return fullest !== undefined && (isUnderPressure(fullest, growth) || hasGrownNotably(fullest, growth));
 }
 
-export function hasHistoryWorthCutting({ inUseBytes, liveBytes, quotaBytes, isImminent }: Pressure): boolean {
-  const uncertainBytes = isImminent ? 0 : LIVE_TOLERANCE * liveBytes;
+export function hasHistoryWorthCutting({ inUseBytes, liveBytes, quotaBytes, doubtsEstimate }: Pressure): boolean {
+  const uncertainBytes = doubtsEstimate ? 0 : LIVE_TOLERANCE * liveBytes;
   return inUseBytes - liveBytes >= Math.max(MIN_HISTORY_SHARE * quotaBytes, uncertainBytes);
 }
 
@@ -115,10 +119,10 @@ function expectedBytesOf(growth: Growth | undefined, atMostMs = Infinity): numbe
 }
 
 /** An estimate from samples can be far too high, and must not be the reason for an outage. */
-function countedBytesOf({ inUseBytes }: Usage, { live }: ClusterState, isImminent: boolean): number {
+function countedBytesOf({ inUseBytes }: Usage, { live }: ClusterState, isDoubted: boolean): number {
   if (live === undefined) return 0;
   const isPlausible = storedBytesOf(live) <= IMPLAUSIBLE_FACTOR * inUseBytes;
-  const isTrusted = live.whole || (isPlausible && !isImminent);
+  const isTrusted = live.whole || (isPlausible && !isDoubted);
   return isTrusted ? storedBytesOf(live) : leastBytesOf(live);
 }
 

@@ -10,7 +10,8 @@ const surroundings = fc.record({
   revisions: fc.constantFrom(50, 5_000, 2_000_000),
   valueBytes: fc.constantFrom(300, 20_000, 1_500_000),
   compactor: fc.constantFrom(undefined, 'kubernetes', 'etcd'),
-  isMemberDown: fc.boolean(),
+  trouble: fc.constantFrom(undefined, 'down', 'partitioned'),
+  liveRevisions: fc.constantFrom(0, 30_000),
 });
 const PLAIN = { live: 0.01, history: 0.01, revisions: 5_000, valueBytes: 20_000 };
 const codesOf = (story: Story) => simulate(story).notices.map(({ code }) => code);
@@ -56,6 +57,36 @@ describe('with a daemon', () => {
       }),
       { ...RUNS, numRuns: Math.ceil(RUNS.numRuns / 4) },
     );
+  });
+
+  test('a writer that would fill the quota in 30 s is never refused, whenever it starts', () => {
+    fc.assert(
+      fc.property(surroundings, percent(0, 20), percent(0, 50), fc.integer({ min: 1, max: 40 }), (given, live, history, quietSeconds) => {
+        const load = (second: number) => ({ history: second < quietSeconds ? 0 : 1 / 30 });
+        expect(simulate({ ...given, live, history, load, seconds: 200 }).refusedSeconds).toBe(0);
+      }),
+      RUNS,
+    );
+  });
+
+  test('if a step scans millions of keys, no write is refused, and a cut takes one step or two', () => {
+    const keys = fc.constantFrom(400_000, 1_000_000, 2_000_000);
+    fc.assert(
+      fc.property(surroundings, keys, percent(20, 45), percent(0, 15), (given, count, live, history) => {
+        const story = { ...given, keys: count, live, history, load: () => ({ history: 1 / 240 }), seconds: 900 };
+        const { refusedSeconds, cuts } = simulate(story);
+        expect(refusedSeconds).toBe(0);
+        expect(cuts[0]!.steps).toBeLessThanOrEqual(2);
+      }),
+      RUNS,
+    );
+  });
+
+  test('a member that frees nothing costs no more history than the others need', () => {
+    const story = { ...PLAIN, history: 0.7, load: () => ({ history: 1 / 600 }), seconds: 150 };
+    const { cuts } = simulate({ ...story, trouble: 'holds-pages' });
+    expect(cuts.length).toBeGreaterThan(0);
+    expect(Math.min(...cuts.map(({ kept }) => kept))).toBeGreaterThan(0.65);
   });
 
   test('Kubernetes is left alone if its own compaction is in time', () => {

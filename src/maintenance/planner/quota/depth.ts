@@ -1,0 +1,77 @@
+/**
+ * Chooses how deep one step of a cut goes. For each compaction etcd scans all keys, however little it removes, and
+ * clients keep writing in the meantime.
+ *
+ * Example: 30 % of the quota is history, and 10 % must go. The daemon has seen 20 % being written, from revision 9000
+ * to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
+ * Without that time, it counts only on what was measured, and goes to revision 10000.
+ */
+import type { ClusterState, CutStep } from '../types.ts';
+import type { Pressure } from './pressure.ts';
+import { bytesAt, measuredPartOf, revisionAt } from './written.ts';
+
+/** etcd scans 1000 keys at a time. After each batch it commits, and sleeps for 10 ms. */
+const SCAN_MS_PER_KEY = 0.03;
+const MIN_STEP_MS = 1_000;
+/** This step, another one, and one for the error of the estimate. */
+const STEPS_IN_RESERVE = 3;
+/** If this many steps were not enough, the bytes are in the newer revisions. Each further step halves the history. */
+const ESTIMATED_STEPS = 2;
+
+export interface AllowedRevisions {
+  /** The revision that is already compacted. */
+  readonly from: bigint;
+  /** If the two bounds contradict each other, `most` holds. */
+  readonly least: bigint;
+  readonly most: bigint;
+}
+
+export type Depth = Pick<CutStep, 'excessBytes' | 'measuredBytes'> & { readonly revision: bigint };
+
+/** Returns how long a compaction takes. */
+export function stepMsOf({ live, past }: Pick<ClusterState, 'live' | 'past'>): number {
+  return Math.max(MIN_STEP_MS, SCAN_MS_PER_KEY * (live?.keys ?? 0), past.cut?.tookMs ?? 0);
+}
+
+/** Returns how long a cut may still wait, and yet have time to correct its first step. */
+export function spareMsOf({ inUseBytes, quotaBytes }: Pressure, state: ClusterState): number {
+  const bytesPerSecond = state.growth?.bytesPerSecond ?? 0;
+  if (bytesPerSecond <= 0) return Infinity;
+  return ((quotaBytes - inUseBytes) / bytesPerSecond) * 1000 - STEPS_IN_RESERVE * stepMsOf(state);
+}
+
+export function bytesWrittenIn(ms: number, { growth }: Pick<ClusterState, 'growth'>): number {
+  return ((growth?.bytesPerSecond ?? 0) * ms) / 1000;
+}
+
+/** @param step counts from 0 in each round */
+export function depthOf(pressure: Pressure, state: ClusterState, range: AllowedRevisions, step: number): Depth {
+  const { inUseBytes, targetBytes, liveBytes } = pressure;
+  const excessBytes = inUseBytes + bytesWrittenIn(stepMsOf(state), state) - targetBytes;
+  const historyBytes = Math.max(1, inUseBytes - liveBytes);
+  const measured = measuredPartOf(state.growth?.written ?? [], range.from, state.revision);
+  const measuredBytes = bytesAt(measured, state.revision);
+
+  function likelyRevision(): bigint {
+    // What was not measured is spread evenly over the revisions before the first probe.
+    const hasEarlierRevisions = measured[0].revision > range.from;
+    const earlierBytes = hasEarlierRevisions ? Math.max(0, historyBytes - measuredBytes) : 0;
+    const shifted = measured.map(({ revision, bytes }) => ({ revision, bytes: earlierBytes + bytes }));
+    const curve = [{ revision: range.from, bytes: 0 }, ...shifted] as const;
+    return revisionAt(curve, ((earlierBytes + measuredBytes) * excessBytes) / historyBytes);
+  }
+
+  function sufficientRevision(): bigint {
+    // Some of the measured bytes may be live data, and in the worst case they are the oldest.
+    const mayBeLiveBytes = Math.max(0, measuredBytes - historyBytes);
+    return revisionAt(measured, mayBeLiveBytes + excessBytes);
+  }
+
+  // If live data fills the quota, no depth prevents NOSPACE.
+  const isLastChance = spareMsOf(pressure, state) <= 0 && state.live?.isGrowing !== true;
+  const wanted = isLastChance ? sufficientRevision() : likelyRevision();
+  const smallestStep = step < ESTIMATED_STEPS ? 1n : (state.revision - range.from + 1n) / 2n;
+  const deepest = [wanted, range.least, range.from + smallestStep].reduce((a, b) => (a > b ? a : b));
+  const revision = deepest < range.most ? deepest : range.most;
+  return { revision, excessBytes: Math.ceil(excessBytes), measuredBytes: Math.floor(bytesAt(measured, revision)) };
+}
