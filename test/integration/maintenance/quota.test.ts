@@ -93,6 +93,30 @@ test('a cut names a writer that has deleted its keys again, and not the key that
   expect((await runMaintain(cluster)).json()).toMatchObject({ notices: expect.arrayContaining(notices) });
 });
 
+test('while clients write, a compaction scans the keys once, and its result shows at once', async () => {
+  await using cluster = await startSingle();
+  const member = cluster.members[0]!;
+  await churnUntil(member, 0.85 * QUOTA);
+  const writer = cluster.writer({ perSecond: 200 });
+  const { actions } = (await runMaintain(cluster)).json<{ actions: unknown[] }>();
+  await writer.stop();
+  expect(actions).toMatchObject([{ action: 'compact' }]);
+  expect(await (await fetch(`${member.metrics}/metrics`)).text()).toMatch(
+    /^etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count 1$/m,
+  );
+  expect(await inUseShare(cluster)).toBeGreaterThan(0.6);
+});
+
+test('a flood of new keys that is too large to read costs no history, however near NOSPACE is', async () => {
+  const quotaBackendBytes = 96 << 20;
+  await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes });
+  const member = cluster.members[0]!;
+  await churnUntil(member, 0.97 * quotaBackendBytes, (write) => `/events/${write}`);
+  const subject = product({ directory: temporaryDirectory('quota'), cluster });
+  const round = await maintain({ cluster: 'main', work: { kind: 'trim' }, elected: true }, subject.context());
+  expect(round).toMatchObject({ actions: [], notices: [{ code: 'live-data-grows' }] });
+});
+
 test("a single member with free pages near its quota is defragmented, and only its clients' leases count", async () => {
   await using cluster = await startSingle();
   const member = cluster.members[0]!;

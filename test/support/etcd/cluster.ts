@@ -102,6 +102,8 @@ export interface Cluster extends AsyncDisposable {
   isolate(member: Member): Promise<void>;
   /** Delays all traffic between the member and its peers; `Infinity` holds it until `healNetwork`. Requires `wires`. */
   delayPeers(member: Member, ms: number): Promise<void>;
+  /** Stalls the transfer of raft snapshots until `healNetwork`. Requires `wires`. */
+  stallRaftSnapshots(): void;
   healNetwork(): void;
   /** Promotes a learner to a voter. */
   promote(learner: Member): Promise<void>;
@@ -426,6 +428,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       if (network === undefined) throw new Error('delayPeers needs a cluster with the wires option');
       network.delay(member.name, (await member.status()).memberId, ms);
     },
+    stallRaftSnapshots: () => network?.stallSnapshots(),
     healNetwork: () => network?.heal(),
     promote,
     stop,

@@ -17,6 +17,8 @@ export interface PeerNetwork extends AsyncDisposable {
    * retransmission of lost packets.
    */
   delay(name: string, memberId: bigint, ms: number): void;
+  /** Stops reading each raft snapshot after its first bytes, like a very slow link. */
+  stallSnapshots(): void;
   /** Removes all partitions and delays. */
   heal(): void;
   close(): Promise<void>;
@@ -28,6 +30,7 @@ interface Wire {
   readonly sockets: readonly Socket[];
 }
 
+const SNAPSHOT_REQUEST = 'POST /raft/snapshot ';
 const FROM = /^x-server-from: ([0-9a-f]+)\r$/im;
 
 export function peerNetwork(): PeerNetwork {
@@ -37,6 +40,7 @@ export function peerNetwork(): PeerNetwork {
   const isolated = new Set<string>();
   /** Keyed by both name and ID. */
   const delays = new Map<string, number>();
+  let stallsSnapshots = false;
   let healed = Promise.withResolvers<void>();
 
   function cut(wire: Wire): boolean {
@@ -81,7 +85,11 @@ export function peerNetwork(): PeerNetwork {
         // A request starts a chunk, because Go writes its headers in one piece. Later requests on the connection come
         // from the same member.
         wire.from ??= FROM.exec(chunk.subarray(0, 4096).toString('latin1'))?.[1];
-        if (!cut(wire) && !toMember(chunk)) {
+        if (stallsSnapshots && chunk.subarray(0, SNAPSHOT_REQUEST.length).toString('latin1') === SNAPSHOT_REQUEST) {
+          toMember(chunk);
+          caller.pause();
+          void healed.promise.then(() => caller.resume());
+        } else if (!cut(wire) && !toMember(chunk)) {
           caller.pause();
           member.once('drain', () => caller.resume());
         }
@@ -111,7 +119,11 @@ export function peerNetwork(): PeerNetwork {
     delay(name, memberId, ms) {
       for (const key of [name, memberId.toString(16)]) delays.set(key, ms);
     },
+    stallSnapshots() {
+      stallsSnapshots = true;
+    },
     heal() {
+      stallsSnapshots = false;
       isolated.clear();
       delays.clear();
       healed.resolve();
