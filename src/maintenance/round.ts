@@ -102,7 +102,7 @@ class Round {
       // Before the first step, only NOSPACE recovery waits for obstacles to clear.
       if (previous === undefined && current.noSpace) this.#waits.restartObstacleTimeout();
       this.#waits.followForeignDefrag(current, observation.state);
-      this.#waits.followPartition(current, observation.state);
+      if (request.kind === 'routine') this.#waits.followPartition(current, observation.state);
 
       if (current.action !== undefined) await this.#tryStep(current.action, current, observation);
       else if (this.#waits.mayWaitForObstacle && hasTransientObstacle(current)) await this.#waitForObstacle(current);

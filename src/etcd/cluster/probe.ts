@@ -22,6 +22,7 @@ import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, Mem
 import { labelOf } from './cluster-view.ts';
 import { abortAfter, isTimeUp, withTimeout } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
+import { wait } from '../../util/waiting.ts';
 import { detectDivergence } from './divergence-probe.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -42,6 +43,8 @@ export interface ProbeOptions {
    * this costs one timeout.
    */
   readonly reads?: boolean;
+  /** With `reads`: if another voter has proved the quorum, wait only this long for a voter without a leader. */
+  readonly leaderlessGraceMs?: number;
   /** Chooses among the clusters that respond. If it is absent or returns undefined, the majority of the endpoints decides. */
   readonly choose?: (clusterIds: readonly bigint[]) => bigint | undefined;
 }
@@ -205,7 +208,10 @@ class ClusterProbe {
   async #finishReads(members: readonly Member[]): Promise<void> {
     const isHopeless =
       members.some(({ error }) => isDropped(error)) && isMajorityDown({ members, quorum: this.#quorumOf(members), strays: [] });
-    if (!isHopeless) return void (await Promise.all(this.#pendingReads.values()));
+    const graceMs = this.#quorumOf(members) ? this.#options.leaderlessGraceMs : undefined;
+    const reads = Promise.all(this.#pendingReads.values());
+    if (graceMs !== undefined) await Promise.race([reads, wait(graceMs, this.#closed.signal).catch(() => undefined)]);
+    else if (!isHopeless) await reads;
     for (const endpoint of this.#pendingReads.keys())
       if (!this.#reads.has(endpoint)) this.#reads.set(endpoint, { code: 'no-quorum', message: `the member at ${endpoint} has no leader` });
   }

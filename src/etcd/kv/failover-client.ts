@@ -225,7 +225,10 @@ export class FailoverClient {
 
   #usable(clusterId: bigint): EndpointLink[] {
     const identified = this.#links.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
-    return [...identified, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
+    // A call to a member that is cut off from its peers would wait for its whole timeout.
+    const lacksLeader = ({ currentIdentity }: EndpointLink): number => Number(currentIdentity?.leader === 0n);
+    const preferred = identified.toSorted((a, b) => lacksLeader(a) - lacksLeader(b));
+    return [...preferred, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
   }
 
   /** Retries unidentified endpoints in the background, so that the next call can use them. */

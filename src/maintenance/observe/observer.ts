@@ -59,6 +59,8 @@ export interface Observer {
 
 /** The timeout of each call, unless a shorter one is configured. */
 const CALL_TIMEOUT_MS = 2_000;
+/** After a leadership transfer, a voter learns of the new leader within this time. */
+const LEADERLESS_GRACE_MS = 500;
 /** The timeout of the whole probe, which makes a few calls in sequence. */
 const PROBE_TIMEOUT_MS = 20_000;
 /** Kubernetes and Calico coordinate their compactions with this key (storage/etcd3/compact.go). */
@@ -87,7 +89,7 @@ export function openObserver(options: ObserverOptions): Observer {
 
   async function probeOnce(signal: AbortSignal): Promise<Observation> {
     const { cluster, logger, maintenanceClient } = options;
-    const view = first ?? (await probeCluster(access, { signal, logger, reads: true }));
+    const view = first ?? (await probeCluster(access, { signal, logger, reads: true, leaderlessGraceMs: LEADERLESS_GRACE_MS }));
     first = undefined;
     const notes = notesOf(view);
     const clusterId = hex(view.clusterId);

@@ -4,7 +4,7 @@ import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, passed, refused, asWarning, type Check, type Purpose } from './check.ts';
 import { PARTITION_CERTAIN_MS } from './partition.ts';
 import type { MemberGauges, MemberState } from './types.ts';
-import { awaitsPartitioned, isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
+import { isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
 
 interface GaugeRule {
   readonly rule: Check['rule'];
@@ -120,10 +120,7 @@ function down(purpose: Purpose, view: View): readonly Check[] {
     if (member.neverStarted && !view.degraded) return neverStarted(purpose, name, view);
     const message = `${name} ${member.partitioned === true ? 'is cut off from its peers' : 'does not respond'}: ${member.error ?? 'reason unknown'}`;
     if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', message, { member: name });
-    if (awaitsPartitioned(view)) {
-      const hint = `after ${formatDurationShort(PARTITION_CERTAIN_MS)} in this state, it counts as down, and NOSPACE recovery continues without it`;
-      return refused('leader-unclear', message, { member: name, hint });
-    }
+    if (member.partitioned === true && !member.stopped && !view.degraded) return mayBePartitioned(member, message, view);
     if (view.degraded && mayBeDefragmenting(member)) {
       return refused(
         'member-down',
@@ -146,6 +143,16 @@ function down(purpose: Purpose, view: View): readonly Check[] {
       return checkOf('member-down', 'overridden', `${message}; ${whyDegraded(view)}${unknown}`, { member: name });
     }
     return refused('member-down', message, { member: name, hint: ({ all }) => memberDownHint(member, view, all) });
+  });
+}
+
+/** The voter may also have just started, so a round waits for a moment. */
+function mayBePartitioned(member: MemberState, message: string, view: View): Check {
+  const goesOn = view.recovering && view.request.kind === 'routine' && view.down.length === 1;
+  const recovery = `after ${formatDurationShort(PARTITION_CERTAIN_MS)} in this state, it counts as down, and NOSPACE recovery continues without it`;
+  return refused('leader-unclear', message, {
+    member: member.name,
+    hint: goesOn ? recovery : ({ all }) => `unless it has just started, ${memberDownHint(member, view, all)}`,
   });
 }
 

@@ -77,12 +77,6 @@ export function memberCommand(kind: 'remove' | 'replace', name: string, { noSpac
   return `\`${command('etcd-warden', 'member', kind, name, ...(noSpace.length > 0 ? ['--no-coordinate'] : []))}\``;
 }
 
-/** Whether automatic NOSPACE recovery only waits until the one voter that is cut off counts as down. */
-export function awaitsPartitioned({ request, recovering, down }: View): boolean {
-  const [missing, another] = down;
-  return recovering && request.kind === 'routine' && another === undefined && missing?.partitioned === true && !missing.stopped;
-}
-
 /** Explains why recovery may continue although a member is down. */
 export function whyDegraded({ request }: Pick<View, 'request'>): string {
   return request.kind === 'routine' ? 'it is certainly down, and the cluster rejects writes anyway' : '--degraded allows this';

@@ -88,7 +88,7 @@ test('a leader that sends a raft snapshot costs no further history', async () =>
   const [receiver, other] = await cluster.followers();
   await receiver!.stop();
   await churnUntil(leader, 0.85 * QUOTA);
-  cluster.stallRaftSnapshots();
+  cluster.slowRaftSnapshots();
   await receiver!.restart({ wait: false });
   const isSending = async () =>
     /^etcd_network_snapshot_send_inflights_total\S* 1/m.test(await (await fetch(`${leader.metrics}/metrics`)).text());

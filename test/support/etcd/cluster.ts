@@ -102,8 +102,8 @@ export interface Cluster extends AsyncDisposable {
   isolate(member: Member): Promise<void>;
   /** Delays all traffic between the member and its peers; `Infinity` holds it until `healNetwork`. Requires `wires`. */
   delayPeers(member: Member, ms: number): Promise<void>;
-  /** Stalls the transfer of raft snapshots until `healNetwork`. Requires `wires`. */
-  stallRaftSnapshots(): void;
+  /** Slows the transfer of raft snapshots until `healNetwork`. Requires `wires`. */
+  slowRaftSnapshots(): void;
   healNetwork(): void;
   /** Promotes a learner to a voter. */
   promote(learner: Member): Promise<void>;
@@ -428,7 +428,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       if (network === undefined) throw new Error('delayPeers needs a cluster with the wires option');
       network.delay(member.name, (await member.status()).memberId, ms);
     },
-    stallRaftSnapshots: () => network?.stallSnapshots(),
+    slowRaftSnapshots: () => network?.slowSnapshots(),
     healNetwork: () => network?.heal(),
     promote,
     stop,

@@ -17,8 +17,8 @@ export interface PeerNetwork extends AsyncDisposable {
    * retransmission of lost packets.
    */
   delay(name: string, memberId: bigint, ms: number): void;
-  /** Stops reading each raft snapshot after its first bytes, like a very slow link. */
-  stallSnapshots(): void;
+  /** Sends raft snapshots at under 1 MB/s. */
+  slowSnapshots(): void;
   /** Removes all partitions and delays. */
   heal(): void;
   close(): Promise<void>;
@@ -31,6 +31,8 @@ interface Wire {
 }
 
 const SNAPSHOT_REQUEST = 'POST /raft/snapshot ';
+/** Chunks have at most 64 KiB. etcd would give up on a link that stalls. */
+const SLOW_CHUNK_MS = 100;
 const FROM = /^x-server-from: ([0-9a-f]+)\r$/im;
 
 export function peerNetwork(): PeerNetwork {
@@ -40,7 +42,7 @@ export function peerNetwork(): PeerNetwork {
   const isolated = new Set<string>();
   /** Keyed by both name and ID. */
   const delays = new Map<string, number>();
-  let stallsSnapshots = false;
+  let slowsSnapshots = false;
   let healed = Promise.withResolvers<void>();
 
   function cut(wire: Wire): boolean {
@@ -81,14 +83,16 @@ export function peerNetwork(): PeerNetwork {
       }
       if (cut(wire)) return;
       const [toMember, toCaller] = [forwarder(wire, member), forwarder(wire, caller)];
+      let carriesSnapshot = false;
       caller.on('data', (chunk: Buffer) => {
         // A request starts a chunk, because Go writes its headers in one piece. Later requests on the connection come
         // from the same member.
         wire.from ??= FROM.exec(chunk.subarray(0, 4096).toString('latin1'))?.[1];
-        if (stallsSnapshots && chunk.subarray(0, SNAPSHOT_REQUEST.length).toString('latin1') === SNAPSHOT_REQUEST) {
+        carriesSnapshot ||= chunk.subarray(0, SNAPSHOT_REQUEST.length).toString('latin1') === SNAPSHOT_REQUEST;
+        if (carriesSnapshot && slowsSnapshots) {
           toMember(chunk);
           caller.pause();
-          void healed.promise.then(() => caller.resume());
+          setTimeout(() => caller.resume(), SLOW_CHUNK_MS).unref();
         } else if (!cut(wire) && !toMember(chunk)) {
           caller.pause();
           member.once('drain', () => caller.resume());
@@ -119,11 +123,11 @@ export function peerNetwork(): PeerNetwork {
     delay(name, memberId, ms) {
       for (const key of [name, memberId.toString(16)]) delays.set(key, ms);
     },
-    stallSnapshots() {
-      stallsSnapshots = true;
+    slowSnapshots() {
+      slowsSnapshots = true;
     },
     heal() {
-      stallsSnapshots = false;
+      slowsSnapshots = false;
       isolated.clear();
       delays.clear();
       healed.resolve();
