@@ -207,7 +207,6 @@ export class ClusterController {
     if (this.#hadBackups) this.#ports.metrics.forgetCluster(this.#config.name, BACKUP_METRICS);
     const parts: Readonly<Record<string, () => number>> = {
       quota: () => this.#quotaGuard.tick(nowMs),
-      files: () => this.#observer.tick(nowMs),
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
       repair: () => this.#repair.tick(nowMs),

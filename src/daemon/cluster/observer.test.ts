@@ -125,28 +125,6 @@ describe('the cluster observer', () => {
     expect(signals.map(({ outOfRoom }) => outOfRoom)).toEqual([undefined, undefined, { fileBytesPerSecond: 2 * MIB }]);
   });
 
-  test.each([
-    [1, 900, 2],
-    [1, 500, 1],
-    [3, 900, 1],
-  ])('with %i voters and a file of %i MiB, makes %i probes in five seconds', async (voters, dbSize, probes) => {
-    const members = Array.from({ length: voters }, (_, index) => member(index + 1, { dbSize: dbSize * MIB }));
-    let count = 0;
-    const {
-      it,
-      look: probe,
-      clock,
-    } = createObserver(async () => {
-      count += 1;
-      return Promise.resolve(view(...members));
-    });
-    await probe();
-    await clock.advance(5_000);
-    it.tick(clock.now());
-    expect(count).toBe(probes);
-    await probe();
-  });
-
   test('reports a lost quorum once an election would have finished', async () => {
     let quorum = true;
     const { look: probe, signals, clock } = createObserver(async () => Promise.resolve({ ...view(member(1)), quorum }));

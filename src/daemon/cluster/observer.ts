@@ -8,8 +8,8 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
 import { knownQuorum, partitionedIn } from '../../etcd/cluster/quorum.ts';
 import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
-import { crossedThresholds, isNearQuota, sizesOf, type Crossing } from '../../maintenance/planner/thresholds.ts';
-import { FileGrowthTracker, MIN_SPAN_MS } from '../../maintenance/planner/file-growth.ts';
+import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
+import { FileGrowthTracker } from '../../maintenance/planner/file-growth.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
 import { forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
@@ -19,7 +19,6 @@ import type { Samples } from '../../maintenance/types.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
-import { isActive } from './leader-election.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
 import { lastingDivergence } from '../../etcd/cluster/divergence.ts';
 
@@ -89,8 +88,6 @@ export class Observer {
   readonly #context: ObserverContext;
   readonly #quotas: QuotaCache;
   readonly #fileGrowth = new FileGrowthTracker();
-  /** When the files are probed again, on the monotonic clock. */
-  #fileProbeMs = Infinity;
   #config: ClusterConfig;
   #probing: Promise<void> | undefined;
   #rerunRequested = false;
@@ -146,21 +143,6 @@ export class Observer {
     return this.#probing;
   }
 
-  /**
-   * Probes one or two voters every few seconds while a file is near its quota. It may keep its free pages, and can then
-   * reach the quota although the bytes in use are far below it.
-   * @returns when to call this again
-   */
-  tick(nowMs: number): number {
-    const { clock, leadership, stopping } = this.#context;
-    if (!this.#config.maintenance.enabled || stopping.aborted || !isActive(leadership())) return Infinity;
-    const waitMs = this.#fileProbeMs - clock.monotonicMs();
-    if (waitMs > 0) return nowMs + waitMs;
-    this.#fileProbeMs = clock.monotonicMs() + MIN_SPAN_MS;
-    if (this.#probing === undefined) void this.probe();
-    return nowMs + MIN_SPAN_MS;
-  }
-
   async #probeWhileRequested(): Promise<void> {
     do {
       this.#rerunRequested = false;
@@ -213,7 +195,7 @@ export class Observer {
     }));
     const crossings = crossedThresholds(sizes, alarms, config.maintenance);
     this.#fileGrowth.observe(sizes, probedMs);
-    const outOfRoom = this.#watchFiles(view, members, probedMs);
+    const outOfRoom = this.#outOfRoomOf(view, members);
     this.#observation = { view, members, alarms, crossings };
     recordQuota(metrics, config.name, members);
     await this.#sample(view, members);
@@ -229,18 +211,12 @@ export class Observer {
     onView(view);
   }
 
-  /** Schedules the next probe of the files. @returns the signal for a file that cannot wait */
-  #watchFiles(view: ClusterView, members: readonly MemberWithQuota[], probedMs: number): ClusterSignals['outOfRoom'] {
-    const { maintenance } = this.#config;
-    const isSmallCluster = pausesWholeCluster(view.members.map(({ learner }) => ({ voter: !learner })));
-    const voters = members.filter(({ status }) => status.role !== 'learner').map(({ status, quota }) => ({ ...status, quota }));
-    const watched = isSmallCluster ? voters.filter((voter) => isNearQuota(sizesOf(voter), maintenance)) : [];
-    const wasWatching = Number.isFinite(this.#fileProbeMs);
-    this.#fileProbeMs = watched.length > 0 ? probedMs + MIN_SPAN_MS : Infinity;
-    if (watched.length > 0 && !wasWatching) this.#context.wake();
-
+  #outOfRoomOf(view: ClusterView, members: readonly MemberWithQuota[]): ClusterSignals['outOfRoom'] {
+    if (!pausesWholeCluster(view.members.map(({ learner }) => ({ voter: !learner })))) return undefined;
     const fileBytesPerSecond = this.#fileGrowth.bytesPerSecond;
-    return watched.some((voter) => isOutOfRoom(voter, fileBytesPerSecond, maintenance)) ? { fileBytesPerSecond } : undefined;
+    const voters = members.filter(({ status }) => status.role !== 'learner');
+    const isUrgent = voters.some(({ status, quota }) => isOutOfRoom({ ...status, quota }, fileBytesPerSecond, this.#config.maintenance));
+    return isUrgent ? { fileBytesPerSecond } : undefined;
   }
 
   /** A restart of etcd explains neither a rejection, nor endpoints that this host has never reached. */

@@ -40,10 +40,11 @@ export function hasLeader(members: readonly Member[]): boolean {
   return members.some(({ status }) => status !== undefined && isVoter(status) && status.leader !== 0n);
 }
 
-/** Returns the voters without a leader, if another voter has one. Their sizes and alarms are stale. */
+/** Returns the voters without a leader or in an earlier term, if another voter has a leader. Their sizes and alarms are stale. */
 export function partitionedIn({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
-  if (!hasLeader(members)) return [];
-  return members.flatMap(({ status }) => (status !== undefined && isVoter(status) && status.leader === 0n ? [status] : []));
+  const voters = members.flatMap(({ status }) => (status !== undefined && isVoter(status) ? [status] : []));
+  const led = voters.filter(({ leader }) => leader !== 0n);
+  return voters.filter(({ leader, raftTerm }) => led.some((other) => leader === 0n || raftTerm < other.raftTerm));
 }
 
 /** Returns the leader that most voters report. If possible, only voters in the quorum count. */

@@ -5,7 +5,7 @@
 import { freeBytes } from './thresholds.ts';
 
 /** A few large writes within one second are not a rate. */
-export const MIN_SPAN_MS = 5_000;
+const MIN_SPAN_MS = 5_000;
 
 interface FileSizes {
   readonly id: string;

@@ -23,6 +23,11 @@ test('one voter that serves a linearizable read proves the quorum, however few r
   expect(actionText(planFor([using(900), DOWN, { ...using(900), ...LEADERLESS }]))).toMatch(/^compact/);
 });
 
+test('a former leader whose disk hangs is disregarded too, although it still claims to lead', () => {
+  const stuck = { ...using(900), leader: '3a', raftTerm: 4n, readMs: undefined };
+  expect(actionText(planFor([using(900), using(900), stuck]))).toMatch(/^compact/);
+});
+
 test('during an election, no voter is disregarded', () => {
   const { action, refusals } = planFor([{ ...using(900), readMs: undefined }, LEADERLESS, LEADERLESS]);
   expect([action, refusals[0]?.rule]).toEqual([undefined, 'leader-unclear']);

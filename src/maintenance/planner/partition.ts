@@ -8,11 +8,15 @@ import type { MemberState } from './types.ts';
 /** No election takes this long while the other voters have a leader. */
 export const PARTITION_CERTAIN_MS = 30_000;
 
-/** Returns the voters without a leader, if another voter proves the quorum. Counting responses would fail through a tunnel. */
+/**
+ * Returns the voters that do not follow the leader, if another voter proves the quorum. Counting responses would fail
+ * through a tunnel. A member whose disk hangs keeps reporting the leader of an earlier term, which may be itself.
+ */
 export function partitionedAmong(members: readonly MemberState[]): MemberState[] {
   const voters = members.filter(({ voter, reachable }) => voter && reachable);
-  const hasQuorum = voters.some(({ readMs, leader }) => readMs !== undefined && leader !== '');
-  return hasQuorum ? voters.filter(({ leader, readMs }) => leader === '' && readMs === undefined) : [];
+  const inQuorum = voters.filter(({ readMs, leader }) => readMs !== undefined && leader !== '');
+  const isLeftBehind = ({ leader, raftTerm }: MemberState): boolean => inQuorum.some((other) => leader === '' || raftTerm < other.raftTerm);
+  return voters.filter((member) => member.readMs === undefined && isLeftBehind(member));
 }
 
 /** @param partitionedMsOf for how long a voter has been seen in this state */
@@ -30,7 +34,7 @@ function disregarded(member: MemberState, partitionedMs: number): MemberState {
     partitioned: true,
     stopped: isCertain,
     compacting: false,
-    error: `it has had no leader ${duration}while the other voters have quorum`,
+    error: `it has not followed a leader ${duration}while the other voters have quorum`,
     dbSize: 0,
     dbSizeInUse: 0,
   };

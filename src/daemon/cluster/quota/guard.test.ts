@@ -64,6 +64,16 @@ test('an alarm in the status leads to one probe of the cluster', async () => {
   expect(calls).toEqual({ size: 1, cluster: 1 });
 });
 
+test('a file that grows near its quota leads to a probe of the cluster, even if little is in use', async () => {
+  const { pass, calls, status } = guarding(60);
+  status.dbSize = 70;
+  await pass(10);
+  expect(calls.cluster).toBe(0);
+  status.dbSize = 85;
+  await pass(10);
+  expect(calls.cluster).toBe(1);
+});
+
 test('a failed trim is retried within seconds, and one that could free nothing is not repeated', async () => {
   const { tick, pass, jobs } = guarding(90);
   await tick();

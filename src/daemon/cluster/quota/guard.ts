@@ -7,6 +7,7 @@ import { asError, WardenError } from '../../../errors.ts';
 import { obstaclesOf } from '../../../maintenance/obstacles.ts';
 import { FASTEST_FILL_MS, GrowthTracker } from '../../../maintenance/planner/quota/growth.ts';
 import { fullestOf } from '../../../maintenance/planner/quota/pressure.ts';
+import { isNearQuota, sizesOf } from '../../../maintenance/planner/thresholds.ts';
 import type { RoundResult } from '../../../maintenance/types.ts';
 import { retryDelayMs } from '../../clock.ts';
 import type { ClusterContext } from '../context.ts';
@@ -132,14 +133,18 @@ export class QuotaGuard {
     const status = await sizeProbe.fetchStatus(this.#config, endpoint, stopping);
     if (stopping.aborted) return;
     const isUsable = status?.clusterId === clusterId && status.leader !== 0n && status.alarms.length === 0;
-    if (isUsable) {
-      this.#sizeProbedMs = clock.monotonicMs();
-      this.#track({ status, quota: watched.quota });
+    if (!isUsable) {
+      // A probe of all members finds the alarm, or another member to watch.
+      this.#sizeProbedMs = -Infinity;
+      await probe(false);
       return;
     }
-    // A probe of all members finds the alarm, or another member to watch.
-    this.#sizeProbedMs = -Infinity;
-    await probe(false);
+
+    this.#sizeProbedMs = clock.monotonicMs();
+    this.#track({ status, quota: watched.quota });
+    // Large values can grow the file despite free pages. No cut prevents that, so the maintenance schedule must know.
+    const hasFileGrown = status.dbSize > watched.status.dbSize;
+    if (hasFileGrown && isNearQuota(sizesOf({ ...status, quota: watched.quota }), this.#config.maintenance)) void probe(false);
   }
 
   #track({ status, quota }: MemberWithQuota): void {
