@@ -173,6 +173,8 @@ describe('before the first step', () => {
       expect(await text({ options: { yes: true } }, work)).toContain(message);
     }
     expect(await text({ plan: planOf([]) }, RECOVERY)).not.toContain(message);
+    const asked = await runCase({ observation, response: false }, worthwhile);
+    expect(asked.output.errLines[0]).toMatch(/^warning: NOSPACE is active/);
     for (const options of [{}, { dryRun: true }]) {
       const idle = await text({ plan: planOf([]), options }, worthwhile);
       expect(idle).toMatch(/^warning: NOSPACE is active/);

@@ -66,7 +66,7 @@ export async function runManualMaintenance(
     const commandResult = roundCommandResult({ cluster, outcome, actions: [], plan, failure: undefined }, observation, recoveryHint);
     return plan.complete ? withText(commandResult, historyNote()) : withNextSteps(commandResult, invocation);
   }
-  await confirmPlan(invocation, observation, plan, notices);
+  await confirmPlan(invocation, observation, plan, { notices, recoveryHint });
   // etcd finishes a defragmentation even if this command is interrupted.
   let paused: string | undefined;
   const progress: JobContext['progress'] = (event) => {
@@ -138,11 +138,16 @@ export function dryRun(
   };
 }
 
-async function confirmPlan(invocation: MaintenanceInvocation, observation: Observation, plan: Plan, notices: Text): Promise<void> {
+async function confirmPlan(
+  invocation: MaintenanceInvocation,
+  observation: Observation,
+  plan: Plan,
+  { notices, recoveryHint }: { readonly notices: Text; readonly recoveryHint: Text },
+): Promise<void> {
   const { options, json, output, context } = invocation;
   const { state } = observation;
   if (!json && !(options.yes === true && options.quiet === true))
-    output.err(render([planText(observation, plan), notices], output.errWidth));
+    output.err(render([recoveryHint, planText(observation, plan), notices], output.errWidth));
   const first = plan.action === undefined ? '' : actionText(plan.action, state);
   const what = `${first}${plan.steps.length > 1 ? ` and ${count(plan.steps.length - 1, 'more step')}` : ''}`;
   const outages = outagesOf(plan, state);

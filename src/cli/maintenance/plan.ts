@@ -113,7 +113,7 @@ function knownBugNotesOf({ gates, action, noSpace }: Plan, { members }: ClusterS
   const bugs = gates.filter(isKnownBug);
   if (bugs.length === 0 || action === undefined || noSpace) return [];
   const versions = new Set(members.filter(({ reachable }) => reachable).map(({ version }) => version));
-  return [`etcd ${[...versions].join(' and ')} has ${count(bugs.length, 'known bug')} related to maintenance; see --dry-run for details`];
+  return [`etcd ${[...versions].join(' and ')} has ${count(bugs.length, 'known bug')} related to maintenance, listed by --dry-run`];
 }
 
 /** Lists the refusals, sorted by rule and then by member. Only those that block work show their rule, to look it up. */

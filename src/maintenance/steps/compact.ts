@@ -68,7 +68,7 @@ export async function compact(
   const message =
     outcome === 'already'
       ? `revision ${text} was already compacted`
-      : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} on the fullest member`;
+      : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} inside the database file`;
   events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
   const isOneOff = routine !== true && !isOwnCompaction(state);
   await context.note({
