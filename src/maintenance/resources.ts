@@ -82,6 +82,8 @@ export async function withResources<T>(
       now,
       logger,
     });
+    // The daemon reports the growth of a file only if that is about to reach the quota.
+    const isUrgent = kind === 'trim' || fileBytesPerSecond !== undefined;
     // Live keys are counted only once per round, because counting reads the whole database.
     let live: Promise<ClusterState['live']> | undefined;
     const probe = async (inner: AbortSignal): Promise<Observation> => {
@@ -89,7 +91,7 @@ export async function withResources<T>(
       const recentGrowth = recentGrowthOf(samples, state);
       const isCounted = request.countsLiveData === true || needsLiveCount({ ...state, growth: state.growth ?? recentGrowth });
       const mayKeepFreePages = kind === 'routine' && needsHistorySize(state, cluster.maintenance);
-      if (isCounted || mayKeepFreePages) live ??= countLiveData(access, state, kind === 'trim', inner);
+      if (isCounted || mayKeepFreePages) live ??= countLiveData(access, state, isUrgent, inner);
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
       const details = { recentGrowth, fileBytesPerSecond, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live };
       return { notes: [...notes, ...stored.notes], state: withRecordSizes({ ...state, ...details }) };
@@ -109,11 +111,11 @@ export async function withResources<T>(
 async function countLiveData(
   access: ClusterAccess,
   state: ClusterState,
-  isTrim: boolean,
+  isUrgent: boolean,
   signal: AbortSignal,
 ): Promise<ClusterState['live']> {
   const { measureLiveData, TRIM_SCAN_LIMITS } = await import('./observe/live-data.ts');
-  return measureLiveData(access, state, signal, isTrim ? TRIM_SCAN_LIMITS : undefined);
+  return measureLiveData(access, state, signal, isUrgent ? TRIM_SCAN_LIMITS : undefined);
 }
 
 /** A timer's growth is measured at the first probe, before the round has changed the sizes. */
