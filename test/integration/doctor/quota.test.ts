@@ -76,7 +76,7 @@ test('live data that fills the quota calls for a larger quota', async () => {
   await live.cluster.fill({ keys: 2_000, valueBytes: 10_000, prefix: '/app/orders/' });
   await live.warden.backup();
   const { report } = await runCheck(live);
-  expect(codes(report)).toEqual(['full-of-data']);
+  expect(codes(report)).toEqual(['full-of-data', 'live-data-grows']);
   expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; the largest prefix is \/app\/orders\/$/);
   const [finding] = report.findings;
   expect(finding!.evidence).toContainEqual(expect.stringMatching(/^largest prefixes in the live data: \/app\/orders\/ \d+.\d MiB/));
