@@ -17,6 +17,23 @@ export function currentOwner(): Owner {
   return { uid: process.geteuid?.() ?? 0, gid: process.getegid?.() ?? 0 };
 }
 
+/**
+ * Finds the user that has written etcd's files in a data or WAL directory. Data that was set aside in it counts too.
+ * @returns root only if no other user has such files; undefined if there are none, or the directory cannot be read
+ */
+export async function findDataOwner(directory: string): Promise<Owner | undefined> {
+  const names = await readdir(directory).catch(() => []);
+  let root: Owner | undefined;
+  for (const name of names.filter((each) => each.startsWith('member') || each.endsWith('.wal')).toSorted()) {
+    const stats = await lstat(join(directory, name)).catch(() => undefined);
+    if (stats === undefined) continue;
+    const owner = { uid: stats.uid, gid: stats.gid };
+    if (owner.uid !== 0) return owner;
+    root = owner;
+  }
+  return root;
+}
+
 /** Only root may transfer files to another user. */
 export function mayChownTo({ uid, gid }: Owner): boolean {
   return isRoot() || (uid === process.getuid?.() && [process.getgid?.(), ...(process.getgroups?.() ?? [])].includes(gid));

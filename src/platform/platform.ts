@@ -24,8 +24,9 @@ export interface MemberSetup {
   readonly settings?: string | undefined;
   /** How most settings are written. Undefined means as flags. */
   readonly form?: 'variable' | 'file' | undefined;
-  /** On systemd, the client URLs that the unit advertises and listens on. */
+  /** The client URLs that the unit, static pod or container advertises and listens on. */
   readonly clients?: Pick<Launch, 'clientUrls' | 'listenClientUrls'>;
+  readonly isRunning?: true;
   /** The `quota-backend-bytes` of an etcd that no unit or manifest starts. */
   readonly quota?: string | undefined;
   /** An OpenShift operator manages etcd, so its members must not be changed manually. */
@@ -35,6 +36,8 @@ export interface MemberSetup {
   readonly walDir?: string | undefined;
   /** The same directories as etcd sees them. Set only if they differ, as in a container. */
   readonly inside?: Directories | undefined;
+  /** The directories that etcd uses, if a doubt forbids replacing them. */
+  readonly doubted?: Pick<MemberSetup, 'dataDir' | 'walDir' | 'inside'>;
   /** Why {@link dataDir} is unknown. */
   readonly unknown?: string | undefined;
 }
@@ -101,8 +104,8 @@ export async function detectPlatform(query: PlatformQuery, signal: AbortSignal, 
   if (first === undefined) return { ...common, doubt, platform: given ?? 'plain', reason: given === undefined ? none : 'as requested' };
   if (given === undefined || given === first.platform) return { ...first, ...common, doubt, local };
   // The directories are right whatever stops and starts etcd.
-  const overridden = local.map(({ member, dataDir, walDir, inside, unknown }) => {
-    return { platform: given, reason: 'as requested', member, dataDir, walDir, inside, unknown };
+  const overridden = local.map(({ member, dataDir, walDir, inside, unknown, isRunning }) => {
+    return { platform: given, reason: 'as requested', member, dataDir, walDir, inside, unknown, ...(isRunning && { isRunning }) };
   });
   return { ...overridden[0]!, ...common, doubt, local: overridden };
 }
@@ -208,6 +211,7 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
     };
   const settings = files?.find(({ kind }) => kind === 'config') ?? files?.findLast(({ kind }) => kind === 'environment');
   const isMapped = inside !== undefined && (inside.dataDir !== dataDir || inside.walDir !== walDir);
+  const directories = { dataDir, walDir, inside: isMapped ? inside : undefined };
   return {
     platform,
     reason,
@@ -219,11 +223,12 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
       ? {
           settings: settings && `/${settings.path}`,
           form: formOf(next),
-          clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls },
         }
       : {}),
+    ...(next !== undefined && { clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls } }),
+    ...(instance.running !== undefined && { isRunning: true }),
     ...(platform === 'plain' && { quota: valueOf(effective, 'quota-backend-bytes') }),
-    ...(hasDirectories ? { dataDir, walDir, inside: isMapped ? inside : undefined } : {}),
+    ...(hasDirectories ? directories : { doubted: directories }),
   };
 }
 

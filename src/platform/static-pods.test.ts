@@ -1,11 +1,11 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { heldPathOf, stopPods } from './static-pods.ts';
+import { changeHostPath, heldPathOf, stopPods } from './static-pods.ts';
 
 const FLAG = `--listen-peer-urls=https://[fd00::1]:2380,https://pod-${process.pid}.test:2380`;
 
@@ -51,4 +51,27 @@ test('a manifest without that flag stops nothing, and says so', async () => {
   const child = await start('');
   expect((await stop('')).output).toContain('stop the pods manually');
   expect(child.signalCode).toBeNull();
+});
+
+function moveVolume(manifest: string): { readonly code: number | null; readonly text: string } {
+  const root = mkdtempSync(join(tmpdir(), 'warden-pods-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const path = join(root, 'etcd.yaml');
+  writeFileSync(path, manifest);
+  const script = changeHostPath('etcd', '/var/lib/etcd', "/srv/a&b #'c").join('\n').replaceAll(heldPathOf('etcd'), path);
+  return { code: spawnSync('sh', ['-ec', script]).status, text: readFileSync(path, 'utf8') };
+}
+
+test.each([
+  ['      path: ', '/var/lib/etcd', '\n'],
+  ['      path: ', "'/var/lib/etcd/'", ' # data\r\n'],
+  ['  volumes: [{hostPath: {path: ', '/var/lib/etcd', '}}]\n'],
+  ['  "path": ', '"/var/lib/etcd"', ',\n'],
+])('only the hostPath changes in %j%j', (before, value, after) => {
+  const others = '- --data-dir=/var/lib/etcd\n- mountPath: /var/lib/etcd\n  path: /var/lib/etcd-certs\n';
+  expect(moveVolume(others + before + value + after)).toEqual({ code: 0, text: `${others}${before}"/srv/a&b #'c"${after}` });
+});
+
+test('a manifest without that hostPath fails the commands', () => {
+  expect(moveVolume('path: /var/lib\n')).toEqual({ code: 1, text: 'path: /var/lib\n' });
 });

@@ -13,6 +13,8 @@ export const PARKED = '/etc/kubernetes/manifests.before-restore';
 /** A manifest has this suffix, one directory up, while its pod is stopped. */
 export const HELD = '.held-by-etcd-warden';
 
+export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
+
 /** The kubelet writes one file per start of the container. */
 export const POD_LOG = 'cat "$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)"';
 
@@ -51,6 +53,15 @@ export function heldPathOf(pod: string): string {
  * the pods, and the pause covers a container that was just starting. A node may have neither crictl nor pgrep.
  */
 export function stopPods(...pods: readonly string[]): string[] {
+  return endPods(pods, 'kill');
+}
+
+/** Without etcd, an API server would drain its requests for minutes. The pods of the control plane keep no state. */
+export function killPods(pods: readonly string[]): string[] {
+  return endPods(pods, 'kill -KILL');
+}
+
+function endPods(pods: readonly string[], kill: string): string[] {
   const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
   return [
@@ -58,7 +69,7 @@ export function stopPods(...pods: readonly string[]): string[] {
     'systemctl restart kubelet && sleep 3',
     `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
     'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
-    'for pid in $pids; do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || kill $pid || true; done',
+    `for pid in $pids; do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || ${kill} $pid || true; done`,
     `for pid in $pids; do timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done" || { echo "$pid is still running"; false; }; done`,
   ];
 }
@@ -68,14 +79,26 @@ export function unparkPods(...pods: readonly string[]): string[] {
 }
 
 export function stopApiServers(): string[] {
-  return stopPods('kube-apiserver', 'kube-controller-manager', 'kube-scheduler');
+  return stopPods(...CONTROL_PLANE);
 }
 
 /** Starts the API server first, because the other two need it for leader election. Without the wait, they retry. */
-export function startApiServers(): string[] {
+export function startApiServers(pods: readonly string[] = CONTROL_PLANE): string[] {
+  const others = unparkPods(...pods.filter((pod) => pod !== 'kube-apiserver'));
+  if (!pods.includes('kube-apiserver')) return others;
   return [
     ...unparkPods('kube-apiserver'),
     `! type kubectl || ${waitForApiServer('kubectl --kubeconfig /etc/kubernetes/admin.conf')}`,
-    ...unparkPods('kube-controller-manager', 'kube-scheduler'),
+    ...others,
   ];
+}
+
+/** Returns the commands that point a volume of a stopped pod to another directory. The second fails if the first matched nothing. */
+export function changeHostPath(pod: string, from: string, to: string): string[] {
+  const held = heldPathOf(pod);
+  const escaped = from.replaceAll(/[#$()*+.?[\\\]^{|}]/gu, String.raw`\$&`);
+  const pattern = String.raw`(\bpath"?: *)["']?${escaped}/?["']?( *([,}\#]|\r?$))`;
+  const value = JSON.stringify(to);
+  const replacement = value.replaceAll(/[#&\\]/gu, String.raw`\$&`);
+  return [command('sed', '-Ei', String.raw`s#${pattern}#\1${replacement}\2#`, held), command('grep', '-nF', value, held)];
 }

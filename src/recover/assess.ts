@@ -9,9 +9,9 @@ import { hasV2Data } from '../data-dir/v2-data.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { DEFAULT_REVISION_BUMP } from '../restore/build/database/revision-bump.ts';
+import { findLeaseWarnings } from '../restore/flows/leases.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
 import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
-import { leaseWarningsOf } from '../restore/plan/lease-warning.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
@@ -90,6 +90,7 @@ export async function proposeRebuild(
     const origin = await describeOrigin(situation, prepared);
     const preview = await previewSource(chosen, access, request, context);
     const dataWarnings = await readDataWarnings(prepared, planned, context);
+    const leaseWarnings = await findLeaseWarnings({ ...request.options, source: chosen.selector }, prepared, context.inputs, context);
     return {
       rebuild: newRebuild(request, chosen, { revisions, planned, losesV2 }),
       planned,
@@ -103,7 +104,7 @@ export async function proposeRebuild(
       sourceNotes: choiceNotesOf(prepared),
       edits: service.edits,
       notes: prepared.notes,
-      warnings: [...choiceWarningsOf(chosen), ...service.warnings, ...loginWarnings, ...dataWarnings],
+      warnings: [...choiceWarningsOf(chosen), ...service.warnings, ...loginWarnings, ...leaseWarnings, ...dataWarnings],
     };
   } finally {
     await planner?.close();
@@ -218,14 +219,14 @@ async function previewSource(
 }
 
 /** Leaves out the shortfall, which is a warning. */
-function choiceNotesOf({ chosen }: PreparedRestore): string[] {
+function choiceNotesOf({ chosen, passedOver }: PreparedRestore): string[] {
   const { shortfall, notes = [] } = chosen ?? {};
-  return notes.filter((note) => note !== shortfall);
+  return [...notes.filter((note) => note !== shortfall), ...passedOver];
 }
 
 function choiceWarningsOf({ prepared, skipped }: ChosenSource): readonly string[] {
   const shortfall = prepared.chosen?.shortfall;
-  return shortfall === undefined ? skipped : [shortfall, ...skipped];
+  return [...(shortfall === undefined ? [] : [shortfall]), ...skipped, ...prepared.warnings];
 }
 
 async function readDataWarnings(
@@ -234,11 +235,9 @@ async function readDataWarnings(
   { cluster, signal }: RecoverContext,
 ): Promise<string[]> {
   const { source } = prepared.request;
-  const leases = leaseWarningsOf(source, prepared);
   // The plan of a control plane has already checked the encryption keys.
-  if (planned !== undefined) return [...leases, ...planned.controlPlane.warnings];
-  const lackingKeys = await describeLackingKeys(source.backup, cluster, signal);
-  return [...leases, ...lackingKeys];
+  if (planned !== undefined) return [...planned.controlPlane.warnings];
+  return [...(await describeLackingKeys(source.backup, cluster, signal))];
 }
 
 /**

@@ -27,3 +27,8 @@ export type MemberAccess = ClusterAccess & { readonly endpoints: readonly [strin
 export function accessAt({ cluster }: Pick<RecoverContext, 'cluster'>, endpoint: string): MemberAccess {
   return { ...accessOf(cluster), endpoints: [endpoint], discover: false };
 }
+
+/** Unlike `inputs.stores`, this includes the stores that cannot be read. */
+export function hasConfiguredStore({ config }: Pick<RecoverContext, 'config'>): boolean {
+  return Object.keys(config.stores).length > 0;
+}

@@ -183,14 +183,14 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     // After a signal, the next run does this.
     if (!signal.aborted) await service.stop(signal).then(() => leavePrivateAddress(journal, signal));
   }
-  return [verdictOf(result, journal.rebuild, compareRecord, 'no client has seen it'), ...freed];
+  return [verdictOf(result, journal.rebuild, 'no client has seen it'), ...freed];
 }
 
 /** @throws WardenError unless etcd serves the data that was built */
-export function verdictOf({ outcome, reasons }: RestoredCheck, { source }: Rebuild, { hash }: RestoreRecord, hint: string): StepNote {
+export function verdictOf({ outcome, reasons }: RestoredCheck, { source }: Rebuild, hint: string): StepNote {
   // The hash of reconstructed data was computed here, so it confirms only the copy.
   const checked = source.kind === 'disk' && source.reconstruction !== undefined ? 'etcd has the data that was built' : 'verified the data';
-  if (outcome === 'restored') return `${checked}: HashKV ${hash}`;
+  if (outcome === 'restored') return checked;
   // Leases expire without any client, and some releases then cannot hash the earlier revision.
   if (outcome === 'agreed' || outcome === 'inconclusive')
     return { warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` };

@@ -13,6 +13,7 @@ import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../restore/from-member/data-dir-source.ts';
 import { lastPoint } from '../restore/from-member/inspect.ts';
 import { fixedSourceOf, revisionReached } from '../restore/loss/prepared.ts';
+import { unlistedWarnings } from '../restore/prepare/passed-over.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
 import { provesDamage } from '../verify/verify.ts';
@@ -43,6 +44,8 @@ export interface ChosenSource {
   /** The caller closes it. */
   readonly prepared: PreparedRestore;
   readonly source: FixedSource;
+  /** What was opened. */
+  readonly selector: Source;
   /** Undefined if the operator named the source. */
   readonly ranked: RankedSources | undefined;
   /** Why newer data cannot be used. */
@@ -129,7 +132,7 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
   const doubts = ranked.sources
     .filter((each) => !isUnreadable(each))
     .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
-  const message = ['no usable data was found', ...skipped, ...doubts].join('; ');
+  const message = ['no usable data was found', ...skipped, ...doubts, ...unlistedWarnings(context.inputs, undefined)].join('; ');
   throw new WardenError(failure, message, { hint: noDataHint(situation.member, context) });
 }
 
@@ -251,7 +254,7 @@ async function openAndRead(
   { member, quorum, memberResponses }: Situation,
   { options, sink }: SourceRequest,
   context: RecoverContext,
-): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
+): Promise<Pick<ChosenSource, 'prepared' | 'source' | 'selector'>> {
   // A member with a quorum keeps writing to its database.
   const scanFirst = quorum === undefined || undefined;
   const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst } } : source;
@@ -270,7 +273,7 @@ async function openAndRead(
     await sink?.restart();
     if (quorum === undefined || prepared.survivor?.usedBy === undefined || sink !== undefined)
       await prepared.request.source.readInto(sink ?? { write: () => undefined, restart: () => Promise.resolve() }, context.signal);
-    return { prepared, source: fix(source, prepared, member) };
+    return { prepared, source: fix(source, prepared, member), selector: source };
   } catch (error) {
     await prepared.close();
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);

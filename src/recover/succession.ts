@@ -9,7 +9,7 @@ import { writeSuccessions } from '../backup/succession/in-etcd.ts';
 import { publishSuccessions as publish } from '../backup/succession/in-stores.ts';
 import { newSuccession } from '../backup/succession/record.ts';
 import { wait } from '../util/waiting.ts';
-import { type RecoverContext, withCluster } from './context.ts';
+import { hasConfiguredStore, type RecoverContext, withCluster } from './context.ts';
 import { allMembersOf } from './decide/members.ts';
 import { recordedIn } from './decide/progress.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
@@ -20,7 +20,10 @@ const WRITE_ATTEMPTS = 10;
 const RETRY_MS = 1_000;
 
 /** The part of a journal that says which cluster was built in place of which. */
-export type BuiltCluster = Pick<RebuildJournal, 'rebuild' | 'restoreRecord' | 'successor' | 'successions' | 'earlier' | 'owesStores'>;
+export type BuiltCluster = Pick<
+  RebuildJournal,
+  'rebuild' | 'restoreRecord' | 'successor' | 'successions' | 'earlier' | 'owesStores' | 'isPublished'
+>;
 
 /** Writes the records into the new cluster. Repeating the call changes nothing. */
 export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
@@ -33,7 +36,7 @@ export async function writeRecords(journal: BuiltCluster, access: ClusterAccess,
   const { successor = '', successions = [], earlier } = journal;
   if (successions.length === 0)
     return [
-      { warning: 'the ID of the old cluster is unknown, so no succession was recorded: add other hosts with `etcd-warden member add`' },
+      { warning: 'the ID of the old cluster is unknown, so `recover --join` cannot work: add other hosts with `etcd-warden member add`' },
     ];
   // With the earlier records, a member that has missed a recovery can join too.
   const records = mergeSuccessions([...earlier, ...successions]);
@@ -75,17 +78,18 @@ function successionsFor(journal: BuiltCluster, cluster: string, now: Date, state
 export async function publishSuccessions(journal: BuiltCluster, context: RecoverContext): Promise<StepNote[]> {
   const { stores } = context.inputs;
   if (journal.successions?.length === 0) return [];
-  const later = 'the daemon records it there once it reaches both';
   journal.owesStores = stores.length === 0;
-  if (stores.length === 0) return [{ warning: `no store has the succession yet; ${later}` }];
+  // The backup step reports stores that cannot be read.
+  if (stores.length === 0) return [];
+  journal.isPublished = true;
   const records = mergeSuccessions([...journal.earlier, ...recordedIn(journal, 'successions')]);
   const outcomes = await publish(stores, context.cluster.name, records, context);
   const done = outcomes.flatMap(({ store, error }) => (error === undefined ? [store] : []));
   journal.owesStores = done.length < outcomes.length;
   return [
-    ...(done.length === 0 ? [] : [`recorded the succession in ${done.join(', ')}`]),
+    ...(done.length === 0 ? [] : [`recorded the new cluster in ${done.join(', ')}`]),
     ...outcomes.flatMap(({ store, error }) =>
-      error ? [{ warning: `store ${store} lacks the succession (${error.message}); ${later}` }] : [],
+      error ? [{ warning: `cannot record the new cluster in store ${store}: ${error.message}. The daemon will retry` }] : [],
     ),
   ];
 }
@@ -96,7 +100,12 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
     journal.owesStores = true;
     return [{ warning: `the new cluster has no backup yet: ${why}` }];
   };
-  if (stores.length === 0) return fail('run `etcd-warden backup`, or start the daemon');
+  if (!hasConfiguredStore(context)) {
+    // The result says so once. A later run with a store takes the backup.
+    journal.owesStores = true;
+    return [];
+  }
+  if (stores.length === 0) return fail('no store could be read. Once one can, run `etcd-warden backup`, or start the daemon');
   let { recipients } = context.cluster.encryption;
   // Without a configuration file, a plain backup would land next to encrypted ones.
   if (recipients.length === 0 && (catalog?.backups.at(-1)?.manifest.stored.encryption ?? 'none') !== 'none') {
@@ -126,16 +135,22 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
 
 /** @param withdrawn the records of a recovery that is undone */
 export async function withdrawSuccessions(
-  journal: Pick<BuiltCluster, 'owesStores'>,
+  journal: Pick<BuiltCluster, 'owesStores' | 'isPublished'>,
   withdrawn: readonly Succession[],
   context: RecoverContext,
 ): Promise<StepNote[]> {
   const outcomes = await publish(context.inputs.stores, context.cluster.name, withdrawn, context);
   const failures = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`store ${store}: ${error.message}`]));
   journal.owesStores = outcomes.length === 0 || failures.length > 0;
-  if (!journal.owesStores) return [`withdrew the succession in ${outcomes.map(({ store }) => store).join(', ')}`];
+  if (!journal.owesStores) return [`recorded the undo in ${outcomes.map(({ store }) => store).join(', ')}`];
+  if (!hasConfiguredStore(context) && journal.isPublished !== true)
+    return ['no store was given. If the recovered cluster was backed up, run `recover --undo` again, with --from'];
   const why = failures.length === 0 ? 'no store could be read' : failures.join('; ');
-  return [{ warning: `the stores may still have the succession (${why}): run \`recover --undo\` again, with the stores` }];
+  return [
+    {
+      warning: `cannot record the undo in the stores (${why}), so their backups of the old cluster do not count: run \`recover --undo\` again, with the stores`,
+    },
+  ];
 }
 
 /** Returns what the stores know, as far as they could be listed. */

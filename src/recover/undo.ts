@@ -103,7 +103,7 @@ function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoSte
     'undo-stop-etcd': host['stop-etcd'],
     'undo-restore': { title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
     'undo-withdraw': {
-      title: 'withdraw the succession in the stores',
+      title: 'record the undo in the stores',
       run: (_, context) => withdrawSuccessions(journal, withdrawnOf(journal), context),
     },
     'undo-start-etcd': {

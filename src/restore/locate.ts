@@ -1,9 +1,11 @@
 /** Decides where each member of the new cluster keeps its data. A directory that no flag names is chosen only by identity. */
 import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { refused, type WardenError } from '../errors.ts';
 import { resolvesToThisHost } from '../etcd/cluster/address-probes.ts';
 import { hex } from '../etcd/ids.ts';
 import type { StoredMember } from '../mvcc/members.ts';
+import { isSameFile } from '../platform/instances/files.ts';
 import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQuery, USUAL_DATA_DIR } from '../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
@@ -168,17 +170,40 @@ export function planTargets(
       const hasNewAddress = oldClientUrls === undefined && !haveSameUrls(urls, [DEFAULT_PEER_URL]);
       const kept = hasNewAddress ? undefined : clients;
       const clientUrls = oldClientUrls ?? kept?.clientUrls;
-      const { dataDir, inside } = own ?? platform;
+      const setup = own ?? (isSuccessor ? platform : setupOnOtherHost(platform, member));
       return {
         ...target,
         here,
         clientUrls: clientUrls?.length === 0 ? undefined : clientUrls,
         ...(kept !== undefined && kept.listenClientUrls.length > 0 && { listenClientUrls: kept.listenClientUrls }),
         occupied: here ? await isOccupied(target.dataDir) : undefined,
-        ...(inside !== undefined && dataDir === target.dataDir ? { inside } : {}),
+        ...(await compareDirectories(target, { ...setup, ...setup.doubted })),
       };
     }),
   );
+}
+
+/** Other hosts are assumed to be set up like this one. */
+function setupOnOtherHost(platform: MemberSetup, member: string): MemberSetup {
+  const pattern = patternsOf(platform, true)?.dataDir;
+  if (pattern === undefined || pattern === platform.dataDir) return platform;
+  return { ...platform, dataDir: pattern.replaceAll(PLACEHOLDER, () => member), inside: undefined };
+}
+
+/** Finds out how the restored directories differ from those that etcd uses now. */
+async function compareDirectories(
+  target: BuildTarget,
+  { platform, dataDir, walDir, inside }: MemberSetup,
+): Promise<Pick<PlannedTarget, 'inside' | 'movedFrom' | 'staleWalDir'>> {
+  if (dataDir === undefined) return {};
+  const isWalStale = walDir !== undefined && walDir !== join(dataDir, 'member', 'wal') && target.walDir === undefined;
+  const stale = isWalStale ? { staleWalDir: walDir } : {};
+  const isInPlace = dataDir === target.dataDir || (await isSameFile('/', dataDir, target.dataDir));
+  if (isInPlace) return { ...stale, ...(inside && { inside: isWalStale ? { ...inside, walDir: undefined } : inside }) };
+
+  // A container gets the new directory as its volume, so the path inside stays the same.
+  const swapsVolume = (platform === 'kubeadm' || platform === 'docker') && target.walDir === undefined;
+  return { ...stale, movedFrom: dataDir, ...(swapsVolume && { inside: { dataDir: inside?.dataDir ?? dataDir, walDir: undefined } }) };
 }
 
 /** @returns undefined for a directory that cannot be read, which may well hold data */

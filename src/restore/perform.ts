@@ -41,7 +41,7 @@ export async function performRestore(
     built,
     loss,
     announced,
-    warnings: [...buildWarnings(built, source.name), ...warnings, ...localPeerUrlWarnings(cluster)],
+    warnings: [...buildWarnings(built, source.name), ...built.warnings, ...warnings, ...localPeerUrlWarnings(cluster)],
   };
 }
 

@@ -96,7 +96,7 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
       foreign: ['http://10.0.0.9:2379'],
       notes: [
         'a process is listening at http://10.0.0.2:2380, the peer URL of m2, but does not report a cluster ID: connection closed',
-        'cluster abc responds at http://10.0.0.9:2379, but uses none of these peer URLs: the restore ignores it',
+        'cluster abc responds at http://10.0.0.9:2379, but uses none of these peer URLs: the restore does not stop or change it',
       ],
     });
   });

@@ -148,7 +148,7 @@ export function evaluateRunningMembers(
       ...foreignEndpoints.map(({ endpoint, clusterId }) =>
         ownIds.includes(hex(clusterId))
           ? `cluster ${hex(clusterId)}, which this data or a backup in its store comes from, is running at ${endpoint}, but on other members than these: the restore does not stop or change them`
-          : `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
+          : `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore does not stop or change it`,
       ),
     ],
   };

@@ -82,7 +82,7 @@ test('after all addresses have changed, doctor says so, and its recovery keeps t
   expect(refusal).toContain('has newer data');
   const [newest, other] = refusal.includes('on m2') ? [m2, m3] : [m3, m2];
   // Without a store, the recovery ends with a warning.
-  await recover(newest, ['--lost', `m1,${other.name}`], { code: 3 });
+  await recover(newest, ['--lost', `m1,${other.name}`]);
   await Promise.all([m1, other].map((host) => recover(host, ['--join', thirdAddress(newest)])));
   expect(await isHealthy()).toBe(true);
   expect(await m1.sh(`${ETCDCTL} get /last`)).toContain('write');

@@ -256,8 +256,7 @@ const BREAKAGES: readonly Breakage[] = [
     says: /was recovered on m2/,
     async make() {
       await Promise.all([m1, m3].map((host) => host.sh('systemctl stop etcd')));
-      // Without a store, the recovery ends with a warning.
-      await recover(m2, ['--lost', 'm1,m3'], { code: 3 });
+      await recover(m2, ['--lost', 'm1,m3']);
       await recover(m3, ['--join', m2.address]);
     },
     isGone: true,

@@ -91,7 +91,7 @@ test('autobase: recover checks the binary behind a shell, and says how to leave 
   );
   await host.sh('etcd-warden backup --to /var/store');
   const source = ['--latest', '--from', '/var/store'];
-  expect.soft(await recover(host, [...source, '--dry-run'])).toMatch(/keys with a lease return.*--without \/service\/SCOPE\/leader/);
+  expect.soft(await recover(host, [...source, '--dry-run'])).toMatch(/the leader key .*--without \/service\/pg\/leader/);
 
   await setCommand(host, inShell(`${BINARY} --no-such-flag`));
   expect(await recover(host, [...source, '--dry-run'], { code: 14 })).toContain(`which ${BINARY} does not know`);
@@ -99,6 +99,6 @@ test('autobase: recover checks the binary behind a shell, and says how to leave 
   expect(await recover(host, source, { code: 14 })).toContain('cannot execute /opt/gone/etcd (ENOENT)');
 
   await setCommand(host, inShell(BINARY));
-  await recover(host, [...source, '--without', '/service/pg/leader']);
+  expect(await recover(host, [...source, '--without', '/service/pg/leader'])).not.toContain('Patroni');
   expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe('/service/pg/config');
 });

@@ -24,18 +24,21 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     await cluster.nodes[0].sh(`etcd-warden backup --to '${address}'`, { env });
   });
 
+  function hostsOf({ where, member }: Step): readonly KubeNode[] {
+    if (/^(each|every) /.test(where)) return cluster.nodes;
+    if (where.includes('each other member')) return cluster.nodes.slice(1);
+    return where.startsWith('this host') || member === null ? [cluster.nodes[0]] : cluster.nodes.filter(({ name }) => name === member);
+  }
+
+  const run = (node: KubeNode, { commands }: Step): Promise<string> => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 });
+  const stepsOf = (json: string): readonly Step[] => (JSON.parse(json) as { steps: readonly Step[] }).steps;
+
   /** Prints the plan on the first node, runs each step where it says, and waits for the cluster. */
   async function followPlan(newest?: 'member'): Promise<void> {
     const [first] = cluster.nodes;
     const plan = await first.sh(`etcd-warden restore --latest --plan --json --from '${address}'`, { env });
     expect((JSON.parse(plan) as { newest?: { sources: { kind: string }[] } }).newest?.sources[0]?.kind).toBe(newest);
-    const hostsOf = ({ where, member }: Step): readonly KubeNode[] => {
-      if (/^(each|every) /.test(where)) return cluster.nodes;
-      if (where.includes('each other member')) return cluster.nodes.slice(1);
-      return where.startsWith('this host') || member === null ? [first] : cluster.nodes.filter(({ name }) => name === member);
-    };
-    for (const step of (JSON.parse(plan) as { steps: readonly Step[] }).steps)
-      await Promise.all(hostsOf(step).map((node) => node.sh(step.commands.join('\n'), { env, timeoutMs: 480_000 })));
+    for (const step of stepsOf(plan)) await Promise.all(hostsOf(step).map((node) => run(node, step)));
     await cluster.waitUntilHealthy(new Date());
   }
 
@@ -51,6 +54,30 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
       `kubectl create job new --image=${BUSYBOX_IMAGE} -- true`,
       'kubectl wait --for=condition=Complete job/new --timeout=4m',
     ]);
+  });
+
+  test('the steps after a restore on each node stop the API servers that still run, and bring the backup back', async () => {
+    await cluster.paste('kubectl delete configmap saved');
+    const plan = stepsOf(await cluster.nodes[0].sh(`etcd-warden restore --latest --attempt 2 --plan --json --from '${address}'`, { env }));
+    const stop = plan.find(({ name }) => name === 'stop-etcd')!;
+    await Promise.all(cluster.nodes.map((node) => run(node, stop)));
+    const printed = await Promise.all(
+      cluster.nodes.map(async (node) => {
+        const [restore] = plan.find(({ name, member }) => name === 'restore' && member === node.name)!.commands;
+        return stepsOf(await node.sh(`${restore} --json`, { env }));
+      }),
+    );
+    for (const name of ['stop-clients', 'configure', 'start-etcd', 'check', 'start-clients', 'restart-caches'])
+      await Promise.all(
+        cluster.nodes.map((node, index) =>
+          run(
+            node,
+            printed[index]!.find((step) => step.name === name)!,
+          ),
+        ),
+      );
+    await cluster.waitUntilHealthy(new Date());
+    expect(await configMaps()).toEqual(['kube-root-ca.crt', 'saved']);
   });
 
   /** A kubelet that starts without an API server stops no pod. With an empty directory instead, the member could rejoin. */
@@ -92,5 +119,20 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     const { code, output } = await warden(node, ['member', 'restart', '--set', 'no-such-flag=1']);
     expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(/not defined: -no-such-flag.*were put back/) });
     expect(await node.sh(`grep -e quota -e no-such ${manifest}`)).toBe('    - --quota-backend-bytes=4294967296\n');
+  });
+
+  // This comes last, because only one member remains.
+  test('the steps after a restore into a new directory move the running etcd there', async () => {
+    const [first, ...others] = cluster.nodes;
+    await cluster.paste(['kubectl create configmap exported']);
+    await first.sh(`etcd-warden backup --to /var/tmp/store; etcd-warden export latest /var/tmp/given.db --from /var/tmp/store`);
+    await cluster.paste('kubectl delete configmap exported');
+    const steps = stepsOf(await first.sh('etcd-warden restore /var/tmp/given.db --data-dir /var/lib/etcd-from-backup --json'));
+    for (const step of steps) {
+      // A note of this step says to stop the other members too.
+      const hosts = step.name === 'stop-etcd' ? [first, ...others] : hostsOf(step);
+      await Promise.all(hosts.map((node) => run(node, step)));
+    }
+    expect(await configMaps()).toContain('exported');
   });
 });

@@ -8,8 +8,6 @@ import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const DATABASE = '/var/lib/etcd/default/member/snap/db';
 const INTACT_COPY = '/var/tmp/intact.db';
-/** The cluster works, but has no backup. */
-const WITHOUT_BACKUP = { code: 3 };
 
 let site: Site;
 let victim: Victim;
@@ -32,7 +30,7 @@ async function damage(text: string): Promise<void> {
 test('the complete raft log brings back every write', async () => {
   for (let number = 10; number < 22; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
   await damage('value-14-');
-  const output = await recover(host, [], { ...WITHOUT_BACKUP, transcript: 'systemd-reconstructed' });
+  const output = await recover(host, [], { transcript: 'systemd-reconstructed' });
   expect(output).toContain('reconstructed up to revision 13 from an empty database and the raft log, not verified');
   expect(await victim.read(host, 'key-14')).toBe(valueOf(14));
 });
@@ -51,7 +49,7 @@ test('without the start of the log, only --salvage goes on, and it says what is 
     await damage(text);
     expect(await recover(host, [], { code: 13 })).toContain('--salvage');
   }
-  const output = await recover(host, ['--salvage'], { ...WITHOUT_BACKUP, transcript: 'systemd-salvaged' });
+  const output = await recover(host, ['--salvage'], { transcript: 'systemd-salvaged' });
   expect(output).toMatch(/about \d+ keys? of unknown name may be missing/);
   expect(output).toContain('Revisions are bumped');
   expect([await victim.read(host, 'key-14'), await victim.read(host, 'key-41')]).toEqual(['', valueOf(41)]);

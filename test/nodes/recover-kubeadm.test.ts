@@ -128,7 +128,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     const flags = ['--lost', 'n3,n4,n5'];
     expect(await recover(n1, flags, { code: 14 })).toContain(`recover\` on n2 (${n2.address})`);
     await Promise.all([reopenPort(n1, 2380), reopenPort(n2, 2380)]);
-    const recovered = recover(n2, [...flags, '--json'], { code: 3 });
+    const recovered = recover(n2, [...flags, '--json']);
     await untilWaiting(n2);
     await Promise.all([recovered, joinAll([n1], n2)]);
     expect(await configMapsOn(n1)).toContain('only-on-n2');

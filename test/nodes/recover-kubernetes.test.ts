@@ -70,7 +70,7 @@ describe('a cluster without a load balancer', { timeout: 1_200_000 }, () => {
     const screen = await recover(second, lost, { crashAt: 'recover-restart-kubelet', transcript: 'kubeadm-endpoint-lost' });
     expect(screen).toContain(`changes ${serverOf(first)} to ${serverOf(second)}`);
     expect(screen).toContain('CAN LOSE ITS PODS');
-    const recovered = JSON.parse(await recover(second, [...lost, '--json'], { code: 3 })) as Recovered;
+    const recovered = JSON.parse(await recover(second, [...lost, '--json'])) as Recovered;
     expect(recovered.kubernetes).toMatchObject({ problems: [], nodes: { reporting: ['n5'], silent: ['n4', 'n6', 'n7'] } });
     expect(recovered.next[0]!.title).toBe(`before ${recovered.kubernetes.evictionTime}: let n7 reach this API server`);
     expect(JSON.stringify(recovered.next)).not.toContain('load balancer');

@@ -68,7 +68,7 @@ ExecStart=/usr/bin/etcd --name single --data-dir /var/data --wal-dir /var/wal/lo
     const args = ['/var/tmp/saved.db', ...login];
     for (const crashAt of ['restore-wal-blocked', 'restore-old-wal-aside', 'restore-old-data-aside', 'restore-data-put', 'restore-wal-put'])
       await recover(host, args, { crashAt });
-    expect(await recoverJson(host, args, { code: 3 })).toMatchObject({ action: 'rebuild', outcome: 'done', source: { kind: 'file' } });
+    expect(await recoverJson(host, args)).toMatchObject({ action: 'rebuild', outcome: 'done', source: { kind: 'file' } });
     expect(await etcdctl('get key')).toBe('key\nsaved\n');
     expect(await host.read(UNIT)).toContain('--listen-client-urls http://0.0.0.0:2379');
     expect(await host.property('client', 'ActiveState')).toBe('active');
@@ -76,7 +76,7 @@ ExecStart=/usr/bin/etcd --name single --data-dir /var/data --wal-dir /var/wal/lo
 
   test('--undo puts the database, the WAL and the unit back', async () => {
     await etcdctl('put new x');
-    expect(await recoverJson(host, ['--undo', ...login], { code: 3 })).toMatchObject({
+    expect(await recoverJson(host, ['--undo', ...login])).toMatchObject({
       written: { keys: { written: 1, examples: ['new'] } },
     });
     await untilSucceeds(host, 'systemctl is-active store');
@@ -99,7 +99,7 @@ describe('two members that lost their data', () => {
     expect(await recover(a, [], { code: 14 })).toContain('--from-data-dir /var/lib/etcd/default');
     const source = ['--from-data-dir', '/var/lib/etcd/default'];
     expect(await recoverJson(a, [...source, '--dry-run'])).toMatchObject({ outcome: 'planned', quorum: true });
-    const recovered = recoverJson(a, source, { code: 3 });
+    const recovered = recoverJson(a, source);
     await untilWaiting(a);
     await Promise.all([recovered, ...[b, c].map((host) => recoverJson(host, ['--join', 'e1']))]);
     expect(await victim.read(c, 'key')).toBe('precious');
@@ -128,7 +128,7 @@ describe('a single member behind a symlink, with a small quota', () => {
     const source = ['--from-data-dir', DATA, '--revision', '4'];
     const screen = await recover(host, [...source, '--without', 'secret'], { crashAt: 'restore-old-data-aside' });
     expect(screen).toMatch(/all keys under secret.*all writes after revision 4/);
-    await recover(host, source, { code: 3 });
+    await recover(host, source);
     expect([await victim.read(host, 'key'), await victim.read(host, 'secret')]).toEqual(['unwanted', '']);
   });
 
@@ -138,7 +138,7 @@ describe('a single member behind a symlink, with a small quota', () => {
       for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
     }).rejects.toThrow('database space exceeded');
     await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
-    expect(await recover(host, [], { code: 3 })).toMatch(/unreadable raft log.*defragmented it from/);
+    expect(await recover(host, [])).toMatch(/unreadable raft log.*defragmented it from/);
     await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
     expect(await victim.read(host, 'large')).toBe(value);
   });

@@ -79,7 +79,7 @@ test('a host that serves with another token is replaced by the printed command, 
   await b.sh(`echo '${alone}' >>/etc/default/etcd; systemctl start etcd`);
   await victim.etcd.etcdctl(b, 'put', 'only', 'precious');
 
-  const screen = await recover(a, ['--from-data-dir', DATA], { ...options, code: 3 });
+  const screen = await recover(a, ['--from-data-dir', DATA], options);
   const [printed = ''] = /member replace t2 .*? --unit etcd/.exec(screen.replaceAll('\\ ', '')) ?? [];
   const tls = [`--cacert=${ETCD_PKI}/ca.crt`, `--cert=${ETCD_PKI}/member.crt`, `--key=${ETCD_PKI}/member.key`];
   const replace = [...printed.split(' '), ...tls, '--yes'];

@@ -14,7 +14,7 @@ test('recover reconstructs the database, and kubectl finds the last write', { ti
   const zero = `dd if=/dev/zero of=${database} bs=4096 seek=$((at / 4096)) count=1 conv=notrunc status=none`;
   await cluster.network.sh(`for at in $(grep -abo written-before-the-power-cut ${database} | cut -d: -f1); do ${zero}; done`);
   await n1.boot();
-  const output = await recover(n1, ['--lost', 'n2,n3'], { code: 3, transcript: 'kubeadm-power-cut' });
+  const output = await recover(n1, ['--lost', 'n2,n3'], { transcript: 'kubeadm-power-cut' });
   expect(output).toContain('not verified');
   expect(await n1.sh(`${kubectl} get configmap last -o 'jsonpath={.data.note}'`)).toBe('written-before-the-power-cut');
 });

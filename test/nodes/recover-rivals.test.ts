@@ -32,7 +32,7 @@ test('an interrupted recovery does not continue beside a successor, and its host
   await Promise.all([b.powerOff(), c.powerOff()]);
   await recover(a, ['--lost', 'a2,a3'], { crashAt: 'recover-restore' });
   await b.boot();
-  await recover(b, ['--lost', 'a1,a3'], { code: 3 });
+  await recover(b, ['--lost', 'a1,a3']);
   await untilWritten(victim, b, 'acknowledged');
   const refusal = await recover(a, ['--lost', 'a2,a3'], { code: 14 });
   expect(refusal).toContain(`--join ${b.address}`);
@@ -121,7 +121,7 @@ test('--undo does not end the quorum of the new cluster unless the missing host 
   const victim = await startVictim(site, ['g1', 'g2', 'g3'], '3.6');
   const [a, b, c] = victim.hosts;
   await Promise.all([b, c].map((host) => host.sh('systemctl stop etcd')));
-  const output = await recover(a, ['--lost', 'g2,g3'], { code: 3 });
+  const output = await recover(a, ['--lost', 'g2,g3']);
   expect(output).not.toContain('rm -r');
   for (const host of [b, c]) await recover(host, ['--join', a.address]);
   await a.powerOff();
@@ -141,7 +141,7 @@ test('with authentication, doctor names the missing peer, and --undo with a wron
   await until(async () => (await warden(a, ['doctor', ...login('/run/right')])).output.includes('waits for j2'), 'doctor named no peer');
   await recover(a, login('/run/right'), { crashAt: 'recover-stop-etcd' });
   expect((await warden(a, ['doctor'])).output).toContain('etcd-warden recover --user root --password-file /run/right');
-  await recover(a, login('/run/right'), { code: 3 });
+  await recover(a, login('/run/right'));
   await recover(b, ['--join', a.address, ...login('/run/right')]);
   expect(await recover(b, ['--undo', ...login('/run/wrong')], { code: 1 })).toContain('rejected user root');
   expect(await b.property('etcd', 'ActiveState')).toBe('active');
@@ -152,11 +152,11 @@ test('the first host can be undone after a joined one that had no quorum to leav
   const [a, b, c] = victim.hosts;
   await c.powerOff();
   await b.sh('systemctl stop etcd');
-  await recover(a, ['--lost', 'k2,k3'], { code: 3 });
+  await recover(a, ['--lost', 'k2,k3']);
   await recover(b, ['--join', a.address]);
   await a.sh('systemctl stop etcd');
   await recover(b, ['--undo', '--lost', 'k1']);
-  await recover(a, ['--undo'], { code: 3 });
+  await recover(a, ['--undo']);
   await untilWritten(victim, b, 'the old cluster');
 });
 
@@ -172,7 +172,7 @@ test('a learner whose only voter is off is diagnosed, and recovered only after a
   await a.powerOff();
   expect(await warden(b, ['doctor'])).toMatchObject({ code: 15, output: expect.stringContaining('waits for l1') });
   expect(await recover(b, [], { code: 14 })).toContain('add --lost l1');
-  await recover(b, ['--lost', 'l1'], { code: 3 });
+  await recover(b, ['--lost', 'l1']);
   expect(await victim.read(b, 'key')).toBe('precious');
 });
 

@@ -7,8 +7,6 @@ import { useCluster } from '../support/nodes/shared.ts';
 const ETCD_IMAGE = 'docker.io/scripted/etcd:3.6.4';
 const WITH_IMAGE = ['--image', IMAGE];
 const SAVED = { transcript: 'statefulset-charts' };
-/** Without a store, the new cluster has no backup. */
-const PARTIAL = { code: 3, ...SAVED };
 /** Overwrites a hundred keys, which takes about 4 % of the quota. */
 const PUT = `{ echo; seq -f "put key-%g $(printf %0700d 0)" 100; echo; echo; } | kubectl -n theirs exec -i etcd-0 -- etcdctl txn >/dev/null`;
 
@@ -61,7 +59,7 @@ test("a pod that cannot start ends the run with etcd's error", async () => {
 });
 
 test('once the pod can start, the same command continues the recovery, and does not build the data again', async () => {
-  expect(await pods.recover(WITH_IMAGE, PARTIAL)).toMatch(/Continue the recovery .*defragmented it from .*RECOVERED/);
+  expect(await pods.recover(WITH_IMAGE, SAVED)).toMatch(/Continue the recovery .*defragmented it from .*RECOVERED/);
   expect((await pods.inVolume('etcd-0', 'ls')).match(/^data\.before-restore-/gm)).toHaveLength(1);
 });
 

@@ -7,8 +7,6 @@ import { until } from '../support/processes.ts';
 
 const WAIT = { timeoutMs: 300_000, everyMs: 1_000 };
 const WITH_IMAGE = ['--image', IMAGE];
-/** Without a store, the new cluster has no backup. */
-const PARTIAL = { code: 3 };
 
 let cluster: Cluster;
 let pods: EtcdPods;
@@ -109,7 +107,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
     expect(await paused()).toBe('true,true');
     // The lock of a killed run expires.
     await kubectl(`patch configmap etcd-recover -p '{"data":{"holder":"elsewhere"}}'`);
-    const output = await pods.recover(args, { ...PARTIAL, transcript: 'statefulset-guards' });
+    const output = await pods.recover(args, { transcript: 'statefulset-guards' });
     expect(output).toContain('RECOVERED');
     expect(await pods.readExported(output, 'emptied')).toBe('1');
     expect(await paused()).toBe(',false');
@@ -135,7 +133,7 @@ describe('a StatefulSet without etcd-warden and without backups', { timeout: 1_8
 
   test('an undo needs no store, and says that the old cluster had no quorum', async () => {
     await pods.stopAll();
-    await pods.recover(WITH_IMAGE, PARTIAL);
+    await pods.recover(WITH_IMAGE);
     expect(await pods.recover([...WITH_IMAGE, '--undo'])).toMatch(/ETCD WILL BE DOWN again, unless .*stopped.*UNDONE/);
     expect(await pods.recover([...WITH_IMAGE, '--undo'])).toContain('already undone');
   });
@@ -178,7 +176,7 @@ describe('a StatefulSet with a password, whose node is lost', { timeout: 1_800_0
     await kubectl(`delete pod ${other.name} --grace-period=1`);
 
     expect(await pods.recover(WITH_IMAGE, { code: 14 })).toMatch(new RegExp(`${lost.name} may still be running.* add --lost ${lost.name}`));
-    const output = await pods.recover([...WITH_IMAGE, '--lost', lost.node.name], { ...PARTIAL, transcript: 'statefulset-node' });
+    const output = await pods.recover([...WITH_IMAGE, '--lost', lost.node.name], { transcript: 'statefulset-node' });
     expect(output).toMatch(/3 of 3 pods are ready/);
     expect(output).not.toContain('secret');
     expect(await pods.etcdctl('--user root:secret get first --print-value-only', lost.name)).toBe('1\n');

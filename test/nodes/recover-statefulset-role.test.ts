@@ -8,8 +8,7 @@ import { useCluster } from '../support/nodes/shared.ts';
 
 const ROLES = join(import.meta.dirname, '../../deploy/recover/role.yaml');
 const FROM_FIRST = ['--context', 'operator', '--from-data-dir', 'data-etcd-0'];
-/** Without a store, the new cluster has no backup. */
-const PARTIAL = { code: 3, transcript: 'statefulset-role' };
+const SAVED = { transcript: 'statefulset-role' };
 
 let cluster: Cluster;
 let pods: EtcdPods;
@@ -35,7 +34,7 @@ beforeAll(async () => {
 }, 1_200_000);
 
 test("the Role is enough for a rebuild in the base image, whose screen warns of Argo CD 2's label", async () => {
-  const output = await pods.recover(FROM_FIRST, PARTIAL);
+  const output = await pods.recover(FROM_FIRST, SAVED);
   expect(output).toMatch(/shows no Application shop: if there is one, pause it first.*RECOVERED/);
   expect(await pods.keys('last')).toEqual(['last']);
 });
@@ -49,7 +48,7 @@ test('a salvage prints a command that fetches its older versions, while an Appli
   const zero = 'dd if=/dev/zero of=db bs=4096 seek=$((at / 4096)) count=1 conv=notrunc status=none';
   await pods.inVolume('etcd-0', `cd data/member/snap; for at in $(grep -abo 'new-5[0-9]-' db | cut -d: -f1); do ${zero}; done`);
 
-  const output = await pods.recover([...FROM_FIRST, '--salvage'], PARTIAL);
+  const output = await pods.recover([...FROM_FIRST, '--salvage'], SAVED);
   expect(output).toContain('paused Argo CD (applications default/shop)');
   expect(await pods.readExported(output.slice(output.indexOf('the snapshot of older versions')), 'key-55')).toMatch(/^old-55-/);
 });

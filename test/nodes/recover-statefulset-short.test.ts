@@ -23,6 +23,6 @@ test('an --undo that is killed and resumed names the keys that it gives up, and 
   await pods.etcdctl('put later precious');
   await pods.recover(['--undo'], { crashAt: 'recover-undo-restore', transcript: 'statefulset-short' });
   const output = await pods.recover(['--undo'], { transcript: 'statefulset-short' });
-  expect(output).toMatch(/ lost .*clients have written 1 key.*: later .*data-etcd-0 has no old data.*withdrew the succession.*UNDONE/);
+  expect(output).toMatch(/ lost .*clients have written 1 key.*: later .*data-etcd-0 has no old data.*recorded the undo.*UNDONE/);
   expect(await pods.readExported(output, 'later')).toBe('precious');
 });

@@ -112,7 +112,7 @@ describe('going back in time on healthy hosts', () => {
     await put(a, 'accident');
     settings = await a.read('/etc/default/etcd');
     const output = await recover(a, ['--latest', '--dry-run', ...from()], bucket);
-    expect(output).toContain('would undo 1 change');
+    expect(output).toContain('would revert 1 key');
     expect(output).toMatch(/recover cannot stop them.*REVISIONS GO BACK/);
     expect(await a.succeeds('test -e /var/lib/etcd-warden-recover')).toBe(false);
   });
@@ -203,8 +203,8 @@ describe('two of five members survive with different logs', () => {
       a,
       '[[ $(systemctl is-active etcd) != activ* ]] && test -e /etc/systemd/system/etcd.service.d/etcd-warden-recover.conf',
     );
-    expect(await recover(b, ['--lost', 's1,s3,s4,s5'], { code: 3, transcript: 'systemd-two-survivors' })).toContain(
-      'no store has the succession yet',
+    expect(await recover(b, ['--lost', 's1,s3,s4,s5'], { transcript: 'systemd-two-survivors' })).toContain(
+      'has no backup, because no store was given',
     );
     await joined;
     expect(await victim.readWrites(a)).toEqual(expect.arrayContaining(acknowledged));

@@ -52,7 +52,7 @@ test('a member with too small a quota gets that of the others, which are left al
 test('halfway through an upgrade, recover names the release to join with, and --join refuses an older one at once', async () => {
   await a.sh(`${UPGRADE}; systemctl restart etcd`);
   await Promise.all([b.powerOff(), c.powerOff()]);
-  expect(await recover(a, ['--lost', 'm2,m3'], { code: 3 })).toContain('each host needs etcd 3.6');
+  expect(await recover(a, ['--lost', 'm2,m3'])).toContain('each host needs etcd 3.6');
   await Promise.all([b.boot(), c.boot()]);
   await b.sh('systemctl start etcd');
   expect(await recover(b, ['--join', a.address], { code: 14 })).toContain('install etcd 3.6 on this host');

@@ -39,7 +39,7 @@ test('recover keeps the data of a stopped survivor that a new, empty cluster lis
 test('the source that the refusal names brings the data back', async () => {
   const [a, b, survivor] = victim.hosts;
   // Without a store, the recovery cannot take its backup.
-  const recovering = recover(survivor, ['--from-data-dir', DATA], { code: 3, timeoutMs: 120_000 });
+  const recovering = recover(survivor, ['--from-data-dir', DATA], { timeoutMs: 120_000 });
   await Promise.race([recovering, untilWaiting(survivor)]);
   await Promise.all([recovering, ...[a, b].map((host) => recover(host, ['--join', survivor.address], { timeoutMs: 120_000 }))]);
   expect(await victim.read(a, 'key')).toBe('value');

@@ -33,7 +33,7 @@ export const RECOVER_FLAGS = [
   ['--member <name>', 'the member to work on, if this host has several'],
   ['--data-dir <path>', 'its data directory, for the same purpose'],
   ['--platform <platform>', 'as in `restore`; for a platform other than kubeadm and systemd, the plan is printed'],
-  ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory, else the user of the unit)'],
+  ['--owner <owner>', 'USER[:GROUP] of the new files (default: owner of the old directory or its data, else the user of the unit)'],
   ['--new-ca', 'on a new kubeadm host: create the CAs and the service account key that no backup has'],
   ['--node-name <name>', 'on a new kubeadm host: the name of its node (default: the host name)'],
   [

@@ -1,5 +1,6 @@
 /** Shows, confirms and runs a rebuild, or the rest of one. */
 import { resolve } from 'node:path';
+import { hasConfiguredStore } from '../../recover/context.ts';
 import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
@@ -11,6 +12,8 @@ import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../res
 import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
 import { healthJson, healthText } from './health-text.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
+
+const NO_BACKUP = 'the new cluster has no backup, because no store was given: run `etcd-warden backup --to STORE`, or start the daemon';
 
 export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest, command: Command): Promise<CommandResult> {
   const prepared = await prepareRebuild(given, decision, request, command);
@@ -75,19 +78,26 @@ function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, request: 
   const { member } = journal;
   const { clusterId, revision } = recordedIn(journal, 'restoreRecord');
   const overdue = overdueNodesOf(journal, health);
-  return resultOf(call, screen, outcome, {
-    summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-    details: healthText(health, overdue),
-    ...stepsAfterRebuild(journal, { endpoint, health, version, flags: request.flags }),
-    kept,
-    cleanUp: cleanUpSteps(journal, kept),
-    isPartial: journal.owesStores === true,
-    json: {
-      clusterId,
-      revision,
-      oldData: kept,
-      endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
-      kubernetes: healthJson(health, overdue.length === 0 ? undefined : evictionTimeOf(journal, health)),
+  const hasStore = hasConfiguredStore(call.context);
+  const warnings = hasStore ? outcome.warnings : [...outcome.warnings, NO_BACKUP];
+  return resultOf(
+    call,
+    screen,
+    { ...outcome, warnings },
+    {
+      summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
+      details: healthText(health, overdue),
+      ...stepsAfterRebuild(journal, { endpoint, health, version, flags: request.flags }),
+      kept,
+      cleanUp: cleanUpSteps(journal, kept),
+      isPartial: hasStore && journal.owesStores === true,
+      json: {
+        clusterId,
+        revision,
+        oldData: kept,
+        endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
+        kubernetes: healthJson(health, overdue.length === 0 ? undefined : evictionTimeOf(journal, health)),
+      },
     },
-  });
+  );
 }

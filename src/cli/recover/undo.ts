@@ -1,4 +1,5 @@
 /** Shows, confirms and runs `recover --undo`. */
+import { hasConfiguredStore } from '../../recover/context.ts';
 import { locationOf, othersOf } from '../../recover/decide/members.ts';
 import type { Command, UndoDecision } from '../../recover/decide/types.ts';
 import { restartSteps } from '../../recover/next-steps.ts';
@@ -42,7 +43,7 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
     later: [],
     kept: [],
     cleanUp: [],
-    isPartial: journal.owesStores === true,
+    isPartial: journal.owesStores === true && (hasConfiguredStore(call.context) || journal.isPublished === true),
     json: {},
   });
 }

@@ -55,7 +55,7 @@ export const RESTORE_FLAGS = [
   ['--replace', 'if the directory of --data-dir is not empty, move it to NAME.before-restore-TIME'],
   [
     '--owner <owner>',
-    "USER[:GROUP] of the new files (default: owner of the old directory, else of its parent; instead of root, the user of etcd's unit)",
+    "USER[:GROUP] of the new files (default: etcd's user, as the old directory, its data or the unit show it; else the owner of the parent)",
   ],
   ['--platform <platform>', 'for the steps of the plan: auto (default), systemd, kubeadm, rke2, k3s, docker, statefulset or plain'],
   'StatefulSet:',

@@ -23,7 +23,6 @@ describe('the plan text', () => {
       stored on   disk (/var/backups/etcd)
       platform    systemd: etcd.service is in /lib/systemd/system
       etcd        3.6: the backup is of 3.6.16
-      builder     native: no etcdutl was found
       token       restore-11a379cb7a5eaa83b256a882 (derived from the backup, the initial cluster and
                   attempt 1)
       cluster ID  8d1edecfa8453111
@@ -33,10 +32,6 @@ describe('the plan text', () => {
 
       warning: the backup is older than the requested time, and is missing all later changes
       warning: the client URLs are guessed from the peer ports: change them if needed
-      warning: keys with a lease return, and their TTLs restart, so a former holder can regain a lock:
-      with Patroni, a former primary promotes itself without a check of its lag. To leave such keys out,
-      add --without PREFIX, for Patroni \`--without /service/SCOPE/leader\`. \`etcd-warden keys\` shows which
-      keys of a backup have a lease
 
       1. stop everything that writes to this cluster, wherever its clients run
          new writes would be lost in the restore, and clients would act on a partially restored cluster
@@ -75,6 +70,8 @@ describe('the plan text', () => {
           --initial-cluster=m1=http://10.0.0.1:2380
           --initial-cluster-token=restore-11a379cb7a5eaa83b256a882
           --initial-cluster-state=existing
+
+          systemctl daemon-reload
 
       5. start etcd, on each member's host
          a single member serves clients as soon as it has started

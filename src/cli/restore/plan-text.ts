@@ -50,7 +50,7 @@ export function narrow(text: Text): Text {
 }
 
 function summaryOf(plan: RestorePlan): [string, Text][] {
-  const { source, platform, etcd, builder, token, tokenFrom, attempt, clusterId, members } = plan;
+  const { source, platform, etcd, token, tokenFrom, attempt, clusterId, members } = plan;
   const rows: [string, Text][] = [
     [source.kind, `${source.name}${source.cluster === undefined ? '' : ` of ${source.cluster}`}`],
     ['taken', takenText(source)],
@@ -75,7 +75,6 @@ function summaryOf(plan: RestorePlan): [string, Text][] {
         : `derived from the backup, the initial cluster and attempt ${attempt}`;
   if (members.length > 0)
     rows.push(
-      ['builder', `${builder.name}: ${builder.reason}`],
       ['token', `${token} (${origin})`],
       ['cluster ID', clusterId],
       ['members', members.map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join(',')}`)],

@@ -32,8 +32,14 @@ function textOf(preview: Preview, detail: 'names' | 'summary' = 'summary'): stri
 describe('the preview text', () => {
   test('starts with the age of the data and the number of changes', () => {
     expect(textOf(previewed([['/app/a', 'gone']]))).toMatch(
-      /^The data is 1h old \(2026-11-22T10:00:00.000Z\)\. The restore would undo 1 change, compared with the running cluster at revision 20\.$/m,
+      /^The data is 1h old \(2026-11-22T10:00:00.000Z\)\. The restore would remove 1 key, compared with the running cluster at revision 20\.$/m,
     );
+    const emptied = previewed([
+      ['/app/a', 'back'],
+      ['/app/b', 'back'],
+      ['/app/c', 'gone'],
+    ]);
+    expect(textOf(emptied)).toContain('would bring back 2 keys and remove 1 key,');
     expect(textOf(previewed([]))).toMatch(/would undo nothing, compared with/);
   });
 

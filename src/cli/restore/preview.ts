@@ -1,6 +1,6 @@
 /** Formats what a restore would undo, as text and JSON. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { count } from '../../util/plural.ts';
+import { count, listText } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/shell.ts';
@@ -8,7 +8,7 @@ import type { PreviewOptions } from '../../restore/flows/preview.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
-import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';
+import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/tally.ts';
 import { durationOption, numberOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
 import { type Column, table } from '../output/table.ts';
@@ -93,8 +93,21 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
       return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, and compare with that directory instead.`];
     return `${why} ${other}. If the cluster runs at a different address, set it in the configuration file or with --endpoints.`;
   }
-  const undone = compared.groups.reduce((sum, group) => sum + total(group), 0);
-  return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${currentDataText(compared.with)}.`;
+  return `${data}. The restore would ${effectsText(compared.groups)}, compared with ${currentDataText(compared.with)}.`;
+}
+
+const EFFECT_VERBS = [
+  ['back', 'bring back'],
+  ['changed', 'revert'],
+  ['gone', 'remove'],
+] as const;
+
+function effectsText(groups: readonly Group[]): string {
+  const effects = EFFECT_VERBS.flatMap(([effect, verb]) => {
+    const keys = groups.reduce((sum, group) => sum + group[effect], 0);
+    return keys === 0 ? [] : `${verb} ${count(keys, 'key')}`;
+  });
+  return effects.length === 0 ? 'undo nothing' : listText(effects);
 }
 
 function currentDataText({ kind, name, revision, quorum, sameHistory, refusal }: CurrentData): string {

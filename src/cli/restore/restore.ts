@@ -115,6 +115,7 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
       search: searchOptionsOf(invocation),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       note: (text) => printNote(output, text),
+      warn: (text) => printNote(output, text, 'warning'),
       showLoss(loss, newer) {
         if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
         if (newer !== undefined) {

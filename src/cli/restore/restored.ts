@@ -20,13 +20,11 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
   const { built, announced, warnings } = performed;
   // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
   const locationOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
-  const { database, targets, builder, record } = built;
+  const { database, targets } = built;
   const { cluster, minor, source } = prepared.request;
-  const { revision, keyCount, bytes, hash, compactRevision, raisedFrom, droppedAlarms, orphanedLeases } = database;
+  const { revision, keyCount, bytes, raisedFrom, droppedAlarms, orphanedLeases } = database;
   const members = targets.map(({ member }) => member);
-  const bumped =
-    raisedFrom === undefined ? '' : ` (bumped from ${raisedFrom}; older revisions are marked as compacted, so that watchers resync)`;
-  const compacted = String(compactRevision) === '-1' ? 'never compacted' : `compacted to revision ${compactRevision}`;
+  const bumped = raisedFrom === undefined ? '' : ` (bumped from ${raisedFrom}, so that watchers resync)`;
   return [
     targets.map(({ member, dataDir, walDir, kept, stayed, rollback, record: path }) => [
       `the data of ${member} is ready in ${dataDir}${walDir === undefined ? '' : `, its WAL in ${walDir}`}`,
@@ -36,10 +34,9 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
       rollback.length > 0 && ['  to roll back, stop etcd on all members, and run:', indented(commandsText(rollback), 2), ''],
     ]),
     `from ${source.name}${database.source.store === undefined ? '' : ` in ${locationOf(database.source.store)}`}: ${comparedText(database, prepared)}`,
-    `revision ${revision}${bumped}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}, HashKV ${hash}, ${compacted}`,
-    `cluster ${hex(cluster.clusterId)}, token ${cluster.token}, attempt ${record.attempt}, for etcd ${minor}`,
-    `built by ${builder.name}: ${builder.reason}`,
-    droppedAlarms > 0 && `dropped: ${count(droppedAlarms, 'alarm')}`,
+    `revision ${revision}${bumped}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}`,
+    `the new cluster has the ID ${hex(cluster.clusterId)}, and is for etcd ${minor}`,
+    droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     announced.length > 0 && `recorded in ${announced.map(locationOf).join(', ')}, so that backups of the new cluster are accepted`,
     labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
@@ -48,13 +45,19 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
   ];
 }
 
-function nextStepsText({ plan, notReplaced }: FinishedRestore, members: readonly string[]): Text {
-  const notStarted = 'etcd is NOT STARTED yet. Do not let clients connect until `etcd-warden restore --check` succeeds.';
-  if (plan.platform.name === 'statefulset') return `${notStarted} See the StatefulSet plan for the next steps.`;
+function nextStepsText({ plan, notReplaced, runningOn, recover }: FinishedRestore, members: readonly string[]): Text {
+  const state = runningOn === undefined ? 'etcd is NOT STARTED yet' : `etcd STILL RUNS ON THE OLD DATA in ${runningOn}`;
+  const headline = `${state}. Do not let clients connect until \`etcd-warden restore --check\` succeeds.`;
+  if (plan.platform.name === 'statefulset') return `${headline} See the StatefulSet plan for the next steps.`;
   return [
-    `${notStarted} Next steps for ${members.join(', ')}:`,
+    `${headline} Next steps for ${members.join(', ')}:`,
     '',
     remainingText(plan, members),
+    notReplaced === undefined &&
+      recover !== undefined && [
+        '',
+        `Or skip these steps: \`${recover}\` stops etcd, restores into its current directory, starts it and checks it.`,
+      ],
     // This comes last, where it stays on the screen.
     notReplaced !== undefined && [
       '',

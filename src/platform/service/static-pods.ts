@@ -18,14 +18,12 @@ import { listProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
-import { heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
 import { isErrno } from '../../util/errno.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
 import { runCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
-
-export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** Without etcd, an API server would drain its requests for over a minute. It keeps no state. */
 export const CONTROL_PLANE_GRACE_MS = 500;

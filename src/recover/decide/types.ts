@@ -120,6 +120,8 @@ export interface RunProgress {
   successor?: string;
   /** The stores have yet to receive the succession and a backup, or the withdrawal. */
   owesStores?: boolean;
+  /** A store may have the record of the new cluster. */
+  isPublished?: boolean;
 }
 
 export interface PastRebuild extends RunProgress {

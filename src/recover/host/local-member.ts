@@ -30,7 +30,8 @@ import { readJournal } from '../journal.ts';
 import { checkKubelet } from '../kubeadm/preflight.ts';
 import { rehearseHandshake } from '../../platform/start/handshake.ts';
 import { serviceOf } from './service.ts';
-import { CONTROL_PLANE, findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
+import { findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
+import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import { listDependents, readUnitUser, unitService } from '../../platform/service/systemd.ts';
 import type { LocalMember } from './types.ts';
 

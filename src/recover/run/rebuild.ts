@@ -4,10 +4,10 @@ import { accountOf } from '../../restore/loss/account/account.ts';
 import type { LossAccount, Omission } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { findLaterObstacles, type Proposal } from '../assess.ts';
-import type { RecoverContext } from '../context.ts';
+import { hasConfiguredStore, type RecoverContext } from '../context.ts';
 import { saveControlPlane, withControlPlane } from '../control-plane.ts';
 import { lostAfterResume, locationOf, othersOf, resolveLost } from '../decide/members.ts';
-import { hasApiServer } from '../decide/order.ts';
+import { hasApiServer, STORE_STEPS } from '../decide/order.ts';
 import { recordedIn } from '../decide/progress.ts';
 import type { Command, OldCluster, OldMember, RebuildDecision } from '../decide/types.ts';
 import { readForeignData } from '../host/later-data.ts';
@@ -80,7 +80,7 @@ export async function prepareRebuild(
     proposal: { ...proposal, warnings: [...obstacles, ...unstopped, ...proposal.warnings] },
     move,
     loss,
-    steps: rebuildSteps(member, proposed, request, []),
+    steps: shownSteps(rebuildSteps(member, proposed, request, []), context),
     async run(lost) {
       const journal: RebuildJournal = {
         ...(await newJournal(member, situation.successions, context.now())),
@@ -110,7 +110,7 @@ export async function prepareResume(
   return {
     warnings,
     loss,
-    steps: rebuildSteps(member, rebuild, request, journal.done),
+    steps: shownSteps(rebuildSteps(member, rebuild, request, journal.done), host.context),
     run(lost) {
       rebuild.lost = lostAfterResume(journal, namesOf(lost));
       journal.state = 'running';
@@ -176,4 +176,10 @@ function unstoppedWarnings(clusters: readonly OldCluster[]): string[] {
 
 function namesOf(members: readonly OldMember[]): string[] {
   return members.map(({ name }) => name);
+}
+
+/** Without a store, the steps for the stores do nothing. */
+function shownSteps(steps: PreparedRun['steps'], context: RecoverContext): PreparedRun['steps'] {
+  if (hasConfiguredStore(context)) return steps;
+  return steps.filter(({ name }) => !STORE_STEPS.some((step) => step === name));
 }

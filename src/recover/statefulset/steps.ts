@@ -62,7 +62,7 @@ export function undoWorkOf(run: PodRun, journal: PodJournal): Record<UndoStepNam
     'undo-keep-claims': work['keep-claims'],
     'undo-stop-etcd': { ...work['stop-etcd'], run: stop },
     'undo-restore': { title: 'put the old data back, and keep the new data next to it', run: putDataBack },
-    'undo-withdraw': { title: 'withdraw the succession in the stores', run: inStores('withdraw') },
+    'undo-withdraw': { title: 'record the undo in the stores', run: inStores('withdraw') },
     'undo-start-etcd': { title: `scale the StatefulSet to ${journal.replicas}, as it was`, run: () => start(run, journal.replicas) },
     'undo-resume-gitops': work['resume-gitops'],
   };

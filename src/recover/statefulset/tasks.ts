@@ -248,7 +248,7 @@ async function verifyMembers(built: BuiltCluster, { cluster, signal, progress }:
     const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
     const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
     if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
-    if (result.outcome !== 'waiting' || isOverdue()) return verdictOf(result, built.rebuild, compareRecord, 'read the logs of the pods');
+    if (result.outcome !== 'waiting' || isOverdue()) return verdictOf(result, built.rebuild, 'read the logs of the pods');
     return AGAIN;
   });
 }

@@ -17,6 +17,7 @@ import { buildDatabase } from './database/build.ts';
 import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
 import { resolveLocation, type TargetLocation } from './directory/location.ts';
+import { findOwnerWarnings } from './directory/owner.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
 import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
 import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext } from './types.ts';
@@ -37,19 +38,21 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
   try {
     for (const location of locations) stagings.push(await openStaging(location));
     const { database, builder } = await buildDatabases(request, chosen, stagings, context);
+    logger.debug({ builder: builder.name, reason: builder.reason, hash: database.hash }, 'built the database');
     for (const staging of stagings) {
       await writeLogs(staging, cluster, minor);
       await finishStaging(staging, request, signal);
       await syncStaging(staging);
     }
     const record = recordOf(request, database, context.now());
+    const warnings = await Promise.all(locations.map(({ data }) => findOwnerWarnings(data, request)));
     crashPoint('restore-built');
 
     signal.throwIfAborted();
     await checkUnchanged(locations, signal);
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
     crashPoint('restore-published');
-    return { database, builder, record, targets: published.map(builtTargetOf) };
+    return { database, builder, record, targets: published.map(builtTargetOf), warnings: warnings.flat() };
   } finally {
     for (const staging of stagings)
       // A failure here does not change the result. The next restore to the same path removes the staging directory.

@@ -84,7 +84,7 @@ export function patternOf(path: string, member: string): string {
 }
 
 /** The defaults of etcd and etcdutl. */
-const DEFAULT_NAME = 'default';
+export const DEFAULT_NAME = 'default';
 export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
 /** Without `--initial-cluster` the cluster has one member, at localhost. */

@@ -145,7 +145,7 @@ export interface BuildRequest extends Omit<DatabaseRequest, 'path'> {
   readonly needed?: readonly NeededPath[] | undefined;
   /** If undefined, `resolveOwner` decides. */
   readonly owner: Owner | undefined;
-  /** The user of the systemd unit that will start etcd, unless that is root. */
+  /** The user of this host's etcd, unless that is root. */
   readonly etcdUser?: Owner | undefined;
   readonly attempt: number;
 }
@@ -162,6 +162,8 @@ export interface BuildResult {
     readonly rollback: readonly string[];
     readonly record: string;
   })[];
+  /** Why etcd may be unable to use the directories. */
+  readonly warnings: readonly string[];
 }
 
 export type RestoreContext = Pick<JobContext, 'logger' | 'signal' | 'progress' | 'now'>;

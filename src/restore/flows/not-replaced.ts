@@ -1,5 +1,6 @@
-/** Explains a `--replace` that leaves etcd's data alone. Scripts rely on the default NAME.etcd, so the restore still writes there. */
+/** Explains a restore that leaves etcd's data alone, and how to replace that data. Scripts rely on the default NAME.etcd, so even `--replace` writes there. */
 import { isSameFile } from '../../platform/instances/files.ts';
+import { mayRecover } from '../../platform/platform.ts';
 import { newCluster } from '../build/identity.ts';
 import { contentArgs, restoreArgv } from '../plan/commands.ts';
 import type { PlanInput } from '../plan/types.ts';
@@ -36,23 +37,25 @@ export async function findNotReplaced(
   };
 }
 
+/** Returns the `recover` command for the same data, if it could replace the data of this host's etcd. */
+export function recoverCommandOf({ source }: RestoreOptions, { platform }: PreparedRestore, input: PlanInput): string | undefined {
+  const isMoved = input.targets.some(({ here, movedFrom }) => here === true && movedFrom !== undefined);
+  if (!isMoved || platform.doubt !== undefined || !mayRecover(platform)) return undefined;
+  return command('etcd-warden', 'recover', ...sourceArgsOf(source, input), ...input.sourceFlags, ...contentArgs(input.content));
+}
+
+function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
+  if (!('member' in source)) return [input.source.name];
+  const { path, walDir } = source.member;
+  return ['--from-data-dir', path, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir])];
+}
+
 /** One command restores a single member. Several members, or an unknown directory, need a plan. */
 function inPlaceArgv({ source }: RestoreOptions, { platform, summary }: PreparedRestore, input: PlanInput): string[] {
-  const plan = (...args: string[]): string[] => [
-    'etcd-warden',
-    'restore',
-    ...args,
-    ...input.sourceFlags,
-    ...contentArgs(input.content),
-    '--plan',
-  ];
-  if ('member' in source) {
-    const { path, walDir } = source.member;
-    return plan('--from-data-dir', path, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));
-  }
   const { dataDir, walDir } = platform;
   const [member, ...others] = summary?.members ?? [];
-  if (dataDir === undefined || member === undefined || others.length > 0) return plan(input.source.name);
+  if ('member' in source || dataDir === undefined || member === undefined || others.length > 0)
+    return ['etcd-warden', 'restore', ...sourceArgsOf(source, input), ...input.sourceFlags, ...contentArgs(input.content), '--plan'];
   const cluster = newCluster(new Map([[member.name, member.peerUrls]]), input.cluster.token);
   return restoreArgv({ ...input, cluster }, { members: [member.name], dataDir, walDir, here: true, replace: true });
 }

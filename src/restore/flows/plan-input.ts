@@ -30,7 +30,6 @@ export function planInputOf(
   return {
     time: context.now().toISOString(),
     source: planSource(options, prepared, inputs),
-    mayHaveLeases: prepared.mayHaveLeases,
     cluster: request.cluster,
     tokenGiven: options.token !== undefined,
     attempt: options.attempt,

@@ -12,6 +12,7 @@ import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview } from '../preview/preview.ts';
+import { findLeaseWarnings } from './leases.ts';
 import { inspectOldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
@@ -59,7 +60,8 @@ export async function runPlan(
     const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
     const memberWarnings = replacesHostDirectories ? absentMembersOf(prepared, input, inputs) : [];
-    const plan = await completePlan(input, [...memberWarnings, ...old.warnings, ...backupWarnings]);
+    const leaseWarnings = isRancher ? [] : await findLeaseWarnings(options, prepared, inputs, context);
+    const plan = await completePlan(input, [...prepared.warnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...leaseWarnings]);
 
     if ('member' in options.source && prepared.survivor !== undefined) {
       const commands = planning.survivorCommands(prepared.platform.platform);

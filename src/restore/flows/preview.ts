@@ -13,7 +13,7 @@ export async function runPreview(
 ): Promise<Preview> {
   const prepared = await prepareRestore(options, inputs, context);
   try {
-    for (const text of prepared.chosen?.notes ?? []) note(text);
+    for (const text of [...(prepared.chosen?.notes ?? []), ...prepared.warnings]) note(text);
     return await previewPrepared(prepared, inputs, { ...preview, store: options.store }, context);
   } finally {
     await prepared.close();

@@ -2,12 +2,13 @@
 import type { JobContext } from '../../context.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
-import { leaseWarningsOf } from '../plan/lease-warning.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import { findNotReplaced, type NotReplaced } from './not-replaced.ts';
+import { readHostState } from './host-state.ts';
+import { findLeaseWarnings } from './leases.ts';
+import { findNotReplaced, type NotReplaced, recoverCommandOf } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
@@ -22,6 +23,7 @@ interface NewerData {
 export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> {
   readonly search: SearchOptions;
   note(text: string): void;
+  warn(text: string): void;
   /** Called before existing data is moved aside. */
   showLoss(loss: LossAccount, newer: NewerData | undefined): void;
   /** Called after `showLoss`. Throws to refuse. */
@@ -37,6 +39,10 @@ export interface FinishedRestore {
   /** Contains the steps that remain. */
   readonly plan: RestorePlan;
   readonly notReplaced: NotReplaced | undefined;
+  /** The data directory of an etcd that still runs, and that the restored member replaces. */
+  readonly runningOn: string | undefined;
+  /** Set if etcd is still set up for its old directory: the command that does everything in place of the steps. */
+  readonly recover: string | undefined;
 }
 
 /** @throws WardenError the first refusal, before anything is changed */
@@ -52,11 +58,13 @@ export async function runRestore(
     const { source } = prepared.request;
     const old = await inspectOldData(prepared, inputs, context.signal);
     const warnings = await run.findWarnings(source.backup);
-    const planInput = planInputOf(options, prepared, inputs, run.flags, context);
+    const host = await readHostState(prepared);
+    const planInput = { ...planInputOf(options, prepared, inputs, run.flags, context), host };
     const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
 
     throwFirstRefusal(prepared, run);
-    for (const text of [...prepared.notes, ...warnings, ...leaseWarningsOf(source, prepared)]) run.note(text);
+    for (const text of [...prepared.notes, ...warnings]) run.note(text);
+    const dataWarnings = [...prepared.warnings, ...(await findLeaseWarnings(options, prepared, inputs, context))];
 
     // Before existing data is moved aside, show which writes that gives up, and prompt.
     let loss: LossAccount | null = null;
@@ -66,13 +74,16 @@ export async function runRestore(
       const newer = await findNewerData(options, inputs, run.search, context);
       run.showLoss(loss, newer);
       refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: run.isPrompted });
+      // The result has these warnings too, but only now can the operator still cancel.
+      if (run.isPrompted) for (const text of dataWarnings) run.warn(text);
       await run.confirm(old, source.name);
     }
 
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);
-    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave] }, plan, notReplaced };
+    const performed = { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave, ...dataWarnings] };
+    return { prepared, performed, plan, notReplaced, runningOn: host.runningOn, recover: recoverCommandOf(options, prepared, planInput) };
   } finally {
     await prepared.close();
   }

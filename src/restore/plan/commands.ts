@@ -129,6 +129,10 @@ function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { da
   if (owner !== undefined) return [`chown -R ${quote(owner)} ${restoredPaths}`];
   const oldDir = quote(beforeRestorePath(dataDir, time));
   const chownLikeOldDir = `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} ${restoredPaths}`;
+  // A container's volume often belongs to another user than the data in it.
+  const oldData = `${beforeRestorePath(dataDir, time)}/member`;
+  if (platform === 'docker')
+    return [chownLikeOldDir, `[ ! -e ${quote(oldData)} ] || chown -R --reference=${quote(oldData)} ${restoredPaths}`];
   // If the unit runs as root, the user name is empty and chown changes nothing.
   if (platform === 'systemd')
     return [chownLikeOldDir, `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${restoredPaths}`];

@@ -1,7 +1,8 @@
 /** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
-import { heldPathOf } from '../../platform/static-pods.ts';
+import { changeHostPath, heldPathOf } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
 import { assignment, quote } from '../../util/quote.ts';
+import { DEFAULT_NAME, DEFAULT_PEER_URL } from '../build/targets.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
 
@@ -20,54 +21,119 @@ const COMMON = {
 };
 
 export function configureSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
-  const { platform, settings, form = 'flag', unit = 'etcd' } = input;
+  const { platform } = input;
   if (platform === 'plain' && !isInContainer(input))
     return [
       step({
         ...COMMON,
         title: 'if a unit or a script starts etcd: give it the flags of the next step',
         where: EACH_MEMBER_HOST,
-        notes: ['keep its other settings, such as certificates and the quota'],
+        notes: ['keep its other settings, such as certificates and the quota', ...staleWalNotes(input)],
       }),
     ];
-  const manifest = platform === 'kubeadm';
-  const common = manifest ? { ...COMMON, why: MANIFEST_REASON } : COMMON;
-  const write = manifest ? manifestLine : FORMS[form];
-  const all = members.map((member) => ({ member, pairs: pairsOf(member).filter(([name]) => !manifest || IN_MANIFEST.test(name)) }));
+  if (platform !== 'kubeadm') return settingsSteps(members, serviceSettingsOf(input));
+  const volumes = volumeSteps(input, members);
+  const isComplete = volumes.length > 0 && members.every(hasDefaultIdentity) && staleWalNotes(input).length === 0;
+  return isComplete ? volumes : [...volumes, ...settingsSteps(members, manifestSettingsOf(input, members))];
+}
+
+/** How the settings of a platform are shown. */
+interface SettingsForm extends Pick<PlanStep, 'why' | 'commands' | 'notes'> {
+  /** Introduces the settings. */
+  readonly heading: string;
+  readonly pairsOf: (member: MemberPlan) => Pair[];
+  readonly write: (setting: Pair) => string;
+}
+
+function settingsSteps(members: readonly MemberPlan[], { why, commands, notes, heading, ...form }: SettingsForm): PlanStep[] {
+  const common = { ...COMMON, why };
+  const all = members.map((member) => ({ member, pairs: form.pairsOf(member) }));
+  const lines = (title: string, pairs: readonly Pair[]): string => [title, ...pairs.map(form.write)].join('\n');
+  const [first] = all;
+  if (all.length === 1 && first !== undefined) {
+    const { member, pairs } = first;
+    return [step({ ...common, where: whereOf(member), member: member.name, commands, notes: [...notes, lines(heading, pairs)] })];
+  }
+
   const isShared = ([name, value]: Pair): boolean =>
-    members.length > 1 && all.every(({ pairs }) => pairs.some((other) => other[0] === name && other[1] === value));
-  const intro = manifest
-    ? `the command prints the current settings in ${heldPathOf(unit)}. Each line below must appear exactly once under \`command\`; keep the other lines. The hostPath of the data volume must be ${[...new Set(members.map(({ dataDir }) => dataDir))].join(' or ')}`
-    : form === 'file'
+    all.every(({ pairs }) => pairs.some((other) => other[0] === name && other[1] === value));
+  return [
+    step({ ...common, where: EACH_MEMBER_HOST, commands, notes: [...notes, lines(heading, (first?.pairs ?? []).filter(isShared))] }),
+    ...all.map(({ member, pairs }) => {
+      const own = pairs.filter((pair) => !isShared(pair));
+      return step({ ...common, where: whereOf(member), member: member.name, notes: [lines('also, for this member', own)] });
+    }),
+  ];
+}
+
+function serviceSettingsOf(input: PlanInput): SettingsForm {
+  const { platform, settings, form = 'flag', targets } = input;
+  const conflict =
+    form === 'file'
       ? 'with a configuration file, etcd ignores environment variables and most flags'
       : 'etcd rejects a setting that is given as both a flag and an environment variable, such as --name and ETCD_NAME';
-  const commands = manifest
-    ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-advertise-peer-urls)=|path: ' ${quote(heldPathOf(unit))}`]
-    : [];
-  const lines = (heading: string, pairs: readonly Pair[]): string => [heading, ...pairs.map(write)].join('\n');
+  const moved = platform === 'docker' ? targets.find(({ movedFrom }) => movedFrom !== undefined) : undefined;
+  const volume =
+    moved && `the volume at ${(moved.inside ?? moved).dataDir} in the container must be ${moved.dataDir}, instead of ${moved.movedFrom}`;
   const where = settings === undefined ? 'set' : `set in ${settings}, which the systemd unit on this host reads`;
-  const first = manifest
-    ? 'the manifest must contain these lines'
-    : `these settings must be ${where}; keep all other settings, such as certificates and the quota`;
-  const [only] = all;
-  if (all.length === 1 && only !== undefined)
-    return [step({ ...common, where: whereOf(only.member), member: only.member.name, commands, notes: [intro, lines(first, only.pairs)] })];
-  return [
-    step({ ...common, where: EACH_MEMBER_HOST, commands, notes: [intro, lines(first, (only?.pairs ?? []).filter(isShared))] }),
-    ...all.map(({ member, pairs }) =>
-      step({
-        ...common,
-        where: whereOf(member),
-        member: member.name,
-        notes: [
-          lines(
-            'also, for this member',
-            pairs.filter((pair) => !isShared(pair)),
-          ),
-        ],
-      }),
-    ),
-  ];
+  const areInUnit = platform === 'systemd' && settings === undefined;
+  return {
+    why: COMMON.why,
+    commands: areInUnit ? ['systemctl daemon-reload'] : [],
+    notes: [conflict, ...(volume === undefined ? [] : [volume]), ...staleWalNotes(input)],
+    heading: `these settings must be ${where}; keep all other settings, such as certificates and the quota`,
+    pairsOf,
+    write: FORMS[form],
+  };
+}
+
+function manifestSettingsOf(input: PlanInput, members: readonly MemberPlan[]): SettingsForm {
+  const { unit = 'etcd', host, targets } = input;
+  const directories = [...new Set(members.map(({ dataDir }) => dataDir))].join(' or ');
+  const paths = targets.some(({ inside }) => inside !== undefined) ? 'hostPath' : 'hostPath and the mountPath';
+  const rule = `Each line below must appear exactly once under \`command\`; keep the other lines. The ${paths} of the data volume must be ${directories}`;
+  const isHeld = host?.isManifestMissing !== true;
+  const intro = isHeld ? `the command prints the current settings in ${heldPathOf(unit)}` : 'edit the manifest of etcd';
+  const shownOf = (member: MemberPlan): RegExp => (hasDefaultIdentity(member) ? DIRECTORY_SETTINGS : IN_MANIFEST);
+  return {
+    why: MANIFEST_REASON,
+    commands: isHeld ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-advertise-peer-urls)=|[pP]ath: ' ${quote(heldPathOf(unit))}`] : [],
+    notes: [`${intro}. ${rule}`, ...staleWalNotes(input)],
+    heading: 'the manifest must contain these lines',
+    pairsOf: (member) => pairsOf(member).filter(([name]) => shownOf(member).test(name)),
+    write: manifestLine,
+  };
+}
+
+/** On kubeadm, a new data directory replaces the old one as the volume of the pod. */
+function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  return members.flatMap((member) => {
+    const { movedFrom, inside } = targets.find((target) => target.member === member.name) ?? {};
+    if (movedFrom === undefined || inside === undefined) return [];
+    return step({
+      name: COMMON.name,
+      title: "make the new directory the volume of etcd's pod",
+      why: `only the hostPath changes. The mountPath and --data-dir stay ${inside.dataDir}, because they are paths in the container`,
+      where: whereOf(member),
+      member: member.name,
+      commands: changeHostPath(unit, movedFrom, member.dataDir),
+      answer: 'the changed line. If there is none, edit the manifest manually',
+      notes: [
+        `also set \`etcd.local.dataDir\` to ${member.dataDir} in the ConfigMap kubeadm-config once the cluster is up, or \`kubeadm upgrade\` starts etcd on the old data`,
+      ],
+    });
+  });
+}
+
+/** etcd would start the restored database with the old log. */
+function staleWalNotes({ targets }: PlanInput): string[] {
+  const walDir = targets.find(({ staleWalDir }) => staleWalDir !== undefined)?.staleWalDir;
+  return walDir === undefined ? [] : [`remove the wal-dir setting: ${walDir} has the old WAL, and the new one is in the data directory`];
+}
+
+/** Such a member was not named by the operator. etcd starts it under the name and peer URL of any manifest, as after etcdutl. */
+function hasDefaultIdentity({ name, peerUrls }: MemberPlan): boolean {
+  return name === DEFAULT_NAME && peerUrls.join(',') === DEFAULT_PEER_URL;
 }
 
 export function isInContainer({ targets }: PlanInput): boolean {
@@ -79,6 +145,7 @@ export function isInContainer({ targets }: PlanInput): boolean {
  * `initial-cluster*` settings once it has data.
  */
 const IN_MANIFEST = /^(?:name|data-dir|wal-dir|initial-advertise-peer-urls)$/u;
+const DIRECTORY_SETTINGS = /^(?:data-dir|wal-dir)$/u;
 const MANIFEST_REASON =
   'from a different directory, etcd would serve the old data or an empty database. The --initial-cluster settings can stay as they are: etcd ignores them once it has data';
 

@@ -3,7 +3,6 @@ import { formatBytes } from '../../util/units.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { leaseWarningsOf } from './lease-warning.ts';
 import { sourceCommand } from './commands.ts';
 import { knownClientUrls } from './members.ts';
 import { managedWarning } from './rancher-managed.ts';
@@ -63,7 +62,6 @@ export function warnings(input: PlanInput): string[] {
   return [
     ...(native || marker === undefined ? [] : [managedWarning(rancher, marker)]),
     ...all.flatMap(([applies, warning]) => (applies ? [warning] : [])),
-    ...(native ? leaseWarningsOf(source, input) : []),
   ];
 }
 

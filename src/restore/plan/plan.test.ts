@@ -2,8 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
+import { changeHostPath } from '../../platform/static-pods.ts';
 import { planRestore } from './plan.ts';
-import type { PlanInput, PlanStep, RestorePlan } from './types.ts';
+import type { HostState, PlanInput, PlanStep, PlanTarget, RestorePlan } from './types.ts';
 
 const names = ({ steps }: RestorePlan): string[] => [...new Set(steps.map(({ name }) => name))];
 const stepOf = (plan: RestorePlan, name: string): PlanStep => {
@@ -19,6 +20,64 @@ const memberOf = (plan: RestorePlan, name: string): RestorePlan['members'][numbe
 /** Removes the parts of a command that always differ between hosts: the member name and where the backup is read from. */
 const common = (line: string): string =>
   line.replace(/--member \S+/u, '').replace(/restore \S+ (--from \S+ )(--cluster \S+ )?/u, 'restore ');
+
+describe('the steps after a restore', () => {
+  const PODS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
+  const STOPPED: HostState = {
+    runningOn: undefined,
+    mustStopEtcd: false,
+    isManifestMissing: false,
+    startedPods: [],
+    knownPods: PODS,
+    oldVoters: 1,
+  };
+  const MOVED = { dataDir: '/srv/new', movedFrom: '/var/lib/etcd', inside: { dataDir: '/var/lib/etcd', walDir: undefined } };
+
+  function after(platform: PlanInput['platform'], host: Partial<HostState>, target: Partial<PlanTarget> = {}): RestorePlan {
+    const input = plannedInput({ platform, host: { ...STOPPED, ...host } }, 'default=http://localhost:2380');
+    const plan = planRestore({ ...input, targets: [{ ...input.targets[0]!, ...target }] });
+    return { ...plan, steps: plan.steps.slice(plan.steps.findIndex(({ name }) => name === 'restore') + 1) };
+  }
+
+  test('stop nothing that a plan has stopped', () => {
+    expect(names(after('kubeadm', {}))).toEqual(['configure', 'start-etcd', 'check', 'start-clients', 'clean-up']);
+  });
+
+  test('move back only the manifests that were moved away, or that they move themselves', () => {
+    const plan = after('kubeadm', { mustStopEtcd: true, startedPods: ['kube-scheduler'], knownPods: ['kube-scheduler'] });
+    const moves = plan.steps.flatMap(({ commands }) => commands).filter((line) => line.startsWith('mv '));
+    expect(moves.map((line) => line.split(' ')[1])).toEqual([
+      '/etc/kubernetes/manifests/kube-scheduler.yaml',
+      '/etc/kubernetes/manifests/etcd.yaml',
+      '/etc/kubernetes/etcd.yaml.held-by-etcd-warden',
+      '/etc/kubernetes/kube-scheduler.yaml.held-by-etcd-warden',
+    ]);
+    expect(stepOf(plan, 'start-clients').notes).toEqual([expect.stringContaining('start kube-apiserver, kube-controller-manager in')]);
+    expect(stepOf(after('kubeadm', { isManifestMissing: true }), 'start-etcd').commands).toEqual([]);
+  });
+
+  test('stop a unit that runs on the old data, and start no other member of the old cluster', () => {
+    const plan = after('systemd', { mustStopEtcd: true, runningOn: '/var/lib/etcd', oldVoters: 3 });
+    expect(names(plan).slice(0, 4)).toEqual(['stop-clients', 'stop-etcd', 'configure', 'start-etcd']);
+    expect(stepOf(plan, 'stop-etcd').notes).toEqual([expect.stringContaining('stop the other members')]);
+    expect(stepOf(plan, 'start-etcd').where).toBe('this host');
+  });
+
+  test('give a pod or a container the new directory as its volume', () => {
+    const configure = after('kubeadm', {}, MOVED).steps.filter(({ name }) => name === 'configure');
+    expect(configure.flatMap(({ commands }) => commands)).toEqual(changeHostPath('etcd', '/var/lib/etcd', '/srv/new'));
+    const docker = after('docker', {}, MOVED);
+    expect(stepOf(docker, 'configure').notes.join('\n')).toMatch(
+      /at \/var\/lib\/etcd in the container must be \/srv\/new.*--data-dir=\/var\/lib\/etcd/s,
+    );
+    expect(stepOf(docker, 'start-etcd').commands).toEqual([]);
+  });
+
+  test.each(['kubeadm', 'systemd', 'plain'] as const)('do not start the new database with the old WAL on %s', (platform) => {
+    const notes = after(platform, {}, { staleWalDir: '/wal' }).steps.flatMap((each) => each.notes);
+    expect(notes).toContainEqual(expect.stringContaining('remove the wal-dir setting: /wal'));
+  });
+});
 
 describe('the order of the steps', () => {
   test('stops the clients and every etcd before the first restore, and starts the clients after the check', () => {
@@ -544,11 +603,6 @@ describe('the revision bump', () => {
 
 describe('the warnings of a plan', () => {
   const warned = (changes: Partial<PlanInput>, members?: string): string => planRestore(plannedInput(changes, members)).warnings.join('\n');
-
-  test('say that keys with a lease return, except for Kubernetes', () => {
-    expect(warned({ source: plannedSource({ kubernetes: false }) })).toMatch(/keys with a lease return.*--without/);
-    expect(warned({ source: plannedSource({ kubernetes: true }) })).not.toContain('with a lease');
-  });
 
   test('report why the backup is suspect, and its alarms', () => {
     expect(warned({ source: plannedSource({ suspect: 'no member agreed', alarms: ['CORRUPT', 'NOSPACE'] }) })).toMatch(

@@ -1,6 +1,6 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
-import { PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { CONTROL_PLANE, killPods, manifestOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
@@ -10,16 +10,17 @@ import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer } from './configure.ts';
 import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
-import type { MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
 
+const THIS_HOST = 'this host';
 const API_SERVERS = 'every host with an API server';
 
 export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: PlannedRevisionBump): PlanStep[] {
   return [
     ...fetchSteps(input, members),
-    hasApiServers(input) ? forOwnKubernetes(input, stopClients(input)) : stopClients(input),
-    stopMembers(input),
-    ...restoreSteps(input, members),
+    ...(input.host === undefined
+      ? [stopOwnClients(input), stopMembers(input), ...restoreSteps(input, members)]
+      : [...restoreSteps(input, members), ...remainingStops(input, input.host)]),
     ...configureSteps(input, members),
     ...startMembers(input, members),
     check(input, members),
@@ -59,6 +60,25 @@ function forOwnKubernetes({ apiServer }: PlanInput, planned: PlanStep): PlanStep
   if (apiServer?.usesThisEtcd !== false) return planned;
   const note = `do this only in the Kubernetes cluster that keeps its data in this etcd. The API server on this host uses ${apiServer.uses}: leave it alone, unless that leads to this etcd`;
   return { ...planned, commands: [], answer: undefined, notes: [note] };
+}
+
+function stopOwnClients(input: PlanInput): PlanStep {
+  return hasApiServers(input) ? forOwnKubernetes(input, stopClients(input)) : stopClients(input);
+}
+
+/** After a restore, only what still runs is stopped. */
+function remainingStops(input: PlanInput, { mustStopEtcd, runningOn, startedPods, knownPods, oldVoters }: HostState): PlanStep[] {
+  const steps: PlanStep[] = [];
+  const hasStartedPods = hasApiServers(input) && startedPods.length > 0 && input.apiServer?.usesThisEtcd !== false;
+  const hasHeldPods = hasApiServers(input) && knownPods.length > startedPods.length;
+  if (hasStartedPods) steps.push({ ...stopClients(input), commands: killPods(startedPods), notes: [] });
+  else if (runningOn !== undefined && !hasHeldPods) steps.push({ ...stopOwnClients(input), commands: [], answer: undefined, notes: [] });
+  if (!mustStopEtcd) return steps;
+
+  const stop = stopMembers(input);
+  const others = 'stop the other members of the old cluster too. Do not start one again unless it has restored data';
+  const why = 'it must not run while its data or settings change';
+  return [...steps, { ...stop, why, where: THIS_HOST, notes: [...stop.notes, ...(oldVoters > 1 ? [others] : [])] }];
 }
 
 function stopClients(input: PlanInput): PlanStep {
@@ -112,7 +132,7 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
         name: 'restore',
         title: `restore ${names.join(', ')}`,
         why: `${why}. The backup is read only once`,
-        where: 'this host',
+        where: THIS_HOST,
         commands: [command(...restoreArgv(input, { ...common, members: names, here: true, replace }))],
         answer: `${readyText(members[0]!)}, and the same for the other members`,
       }),
@@ -176,9 +196,11 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
         ? 'a single member serves clients as soon as it has started'
         : `start all members within a few minutes: no member serves clients until ${majority(members.length)} of ${members.length} are running`,
   };
-  if (platform !== 'plain')
-    return [step({ ...common, where: EACH_MEMBER_HOST, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
-  if (isInContainer(input)) return [step({ ...common, where: EACH_MEMBER_HOST, notes: ['start its container in your usual way'] })];
+  // The other hosts of the old cluster still have the old data.
+  const where = input.host !== undefined && members.length === 1 ? THIS_HOST : EACH_MEMBER_HOST;
+  const manualStart = manualStartOf(input);
+  if (manualStart !== undefined) return [step({ ...common, where, notes: [manualStart] })];
+  if (platform !== 'plain') return [step({ ...common, where, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
   const quotaFlags = quota === undefined ? [] : [`--quota-backend-bytes=${quota}`];
   const quotaNotes =
@@ -193,6 +215,15 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`, ...quotaNotes],
     }),
   );
+}
+
+/** @returns what to do if no known command starts the restored member */
+function manualStartOf(input: PlanInput): string | undefined {
+  const { platform, host, targets, unit = 'etcd' } = input;
+  if (host?.isManifestMissing === true) return `put the manifest of etcd at ${manifestOf(unit)}`;
+  if (platform === 'plain' && isInContainer(input)) return 'start its container in your usual way';
+  const needsNewVolume = platform === 'docker' && targets.some(({ movedFrom }) => movedFrom !== undefined);
+  return needsNewVolume ? 'create the container again in your usual way: `docker start` would keep the old volume' : undefined;
 }
 
 function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
@@ -232,7 +263,18 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
 function startClients(input: PlanInput): PlanStep {
   const common = { name: 'start-clients', why: 'do this only after the check, which cannot distinguish new writes from incorrect data' };
   if (!hasApiServers(input)) return step({ ...common, title: 'start the clients', where: WHERE_PHRASES.sameClients });
-  return step({ ...common, title: 'start the API servers', where: API_SERVERS, commands: startApiServers(), answer: '"ok"' });
+  const pods = input.host?.knownPods ?? CONTROL_PLANE;
+  const others = CONTROL_PLANE.filter((pod) => !pods.includes(pod));
+  // On kubeadm, each API server uses the etcd of its own host.
+  const isOnlyMember = input.platform === 'kubeadm' && input.host !== undefined && input.cluster.members.length === 1;
+  return step({
+    ...common,
+    title: 'start the API servers',
+    where: isOnlyMember ? THIS_HOST : API_SERVERS,
+    commands: startApiServers(pods),
+    answer: pods.includes('kube-apiserver') ? '"ok"' : undefined,
+    notes: others.length === 0 ? [] : [`start ${others.join(', ')} in the way that you stopped them, or as your plan says`],
+  });
 }
 
 /** @param restarted the processes that an earlier step has already restarted */
@@ -260,6 +302,7 @@ export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, r
 function cleanUp({ targets }: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const movesNothing = targets.every(({ occupied, walDir }) => occupied === false && walDir === undefined);
   const replaced = movesNothing ? [] : members.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir]);
+  const formerDirectory = targets.find(({ here }) => here === true)?.movedFrom;
   const isStaged = members.some(({ fetch }) => fetch.length > 0);
   return step({
     name: 'clean-up',
@@ -271,7 +314,9 @@ function cleanUp({ targets }: PlanInput, members: readonly MemberPlan[]): PlanSt
       ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
     ],
     notes: [
-      ...(movesNothing ? ['this restore moves nothing aside: any old data is still in the directory that etcd used before'] : []),
+      ...(movesNothing
+        ? [`this restore moves nothing aside: any old data is still in ${formerDirectory ?? 'the directory that etcd used before'}`]
+        : []),
       'look into each directory first: after a manual move, it may also contain backups or keys',
     ],
   });

@@ -64,14 +64,32 @@ export interface PlanTarget extends BuildTarget {
   readonly listenClientUrls?: readonly string[];
   /** The directories as etcd sees them in its container. */
   readonly inside?: Directories;
+  /** The data directory that the member's etcd uses now, if the restore writes to another. */
+  readonly movedFrom?: string;
+  /** The separate WAL directory that the member's etcd uses now, if the restored member has none. */
+  readonly staleWalDir?: string;
+}
+
+/** What a restore has found on its host. Unlike a plan, it cannot assume that the operator has stopped anything. */
+export interface HostState {
+  /** The data directory of an etcd that still runs, and that a restored member replaces. */
+  readonly runningOn: string | undefined;
+  /** Whether that etcd runs, or the kubelet would start it. */
+  readonly mustStopEtcd: boolean;
+  /** Whether the manifest of etcd is neither in its place, nor where a plan puts it. */
+  readonly isManifestMissing: boolean;
+  /** The pods of the control plane whose manifests are in their place. */
+  readonly startedPods: readonly string[];
+  /** Those, and the pods whose manifests are where a plan puts them. */
+  readonly knownPods: readonly string[];
+  /** The number of voters in the restored data. */
+  readonly oldVoters: number;
 }
 
 export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'cluster' | 'content' | 'minor'> {
   /** The timestamp in the names of the directories that are moved aside. */
   readonly time: string;
   readonly source: PlanSource;
-  /** False if the data is known to have no lease of another client. */
-  readonly mayHaveLeases?: boolean;
   /** The `quota-backend-bytes` of an etcd that was started manually, and still runs. */
   readonly quota?: string | undefined;
   readonly tokenGiven: boolean;
@@ -94,6 +112,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** Undefined if this host shows no Kubernetes API server. */
   readonly apiServer?: LocalApiServer | undefined;
   readonly targets: readonly PlanTarget[];
+  /** Set for the steps that follow a restore. */
+  readonly host?: HostState | undefined;
   /** The configured client URLs of the old cluster. The new members often use the same URLs. */
   readonly endpoints?: readonly string[];
   readonly owner: string | undefined;

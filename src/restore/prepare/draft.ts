@@ -13,7 +13,7 @@ import type { BuildRequest, Content } from '../build/types.ts';
 import type { ChosenMinor } from '../build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
 import { lineageOf } from '../old-data.ts';
-import { readUnitNeeds } from './etcd-unit.ts';
+import { findUserOfData, readUnitNeeds } from './etcd-unit.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 
@@ -65,7 +65,7 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
     replace: options.replace,
     needed: [...neededPathsOf(context.config), ...sourcePathsOf(options)],
     owner,
-    etcdUser: unit?.user,
+    etcdUser: unit === undefined ? await findUserOfData(locations.platform) : unit.user,
     acceptSuspect: options.acceptSuspect,
     attempt,
     scratchDirectory: scratchDirectory(context.config),

@@ -1,7 +1,7 @@
-/** Reads what the systemd unit that will start etcd needs from the restored directories. */
+/** Reads what this host's etcd, and the systemd unit that will start it, need from the restored directories. */
 import { dirname } from 'node:path';
 import { isWithin } from '../../util/mounts.ts';
-import { isRoot, type Owner } from '../../data-dir/owner.ts';
+import { findDataOwner, isRoot, type Owner } from '../../data-dir/owner.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { isDenied } from '../../platform/start/tools.ts';
 import { readUnitFacts } from '../../platform/start/unit.ts';
@@ -12,6 +12,12 @@ interface UnitNeeds {
   readonly user: Owner | undefined;
   /** Why the unit could not use a directory, even as its owner. */
   readonly notes: readonly string[];
+}
+
+/** Without a unit, the data that etcd has now shows its user. Returns undefined for root. */
+export async function findUserOfData({ dataDir }: DetectedPlatform): Promise<Owner | undefined> {
+  const owner = dataDir === undefined ? undefined : await findDataOwner(dataDir);
+  return owner?.uid === 0 ? undefined : owner;
 }
 
 export async function readUnitNeeds(

@@ -4,11 +4,14 @@ import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { OpenedSource } from './open-source.ts';
 
 /** Returns true if it is unknown. Our own leases do not count: nearly every backup contains the lock under which it was taken. */
-export function mayHaveLeases(opened: OpenedSource, { clusters }: Config): boolean {
+export function mayHaveLeases(opened: OpenedSource, config: Config): boolean {
   const leasedKeys = opened.summary?.leasedKeys;
   if (leasedKeys === undefined || mayDifferFromSummary(opened)) return true;
-  const isOwnKey = (key: Buffer): boolean => Object.values(clusters).some(({ keyPrefix }) => ownKeys(keyPrefix)(key));
-  return !leasedKeys.every(isOwnKey);
+  return !leasedKeys.every((key) => isOwnKey(key, config));
+}
+
+export function isOwnKey(key: Buffer, { clusters }: Config): boolean {
+  return Object.values(clusters).some(({ keyPrefix }) => ownKeys(keyPrefix)(key));
 }
 
 /** The summary describes the newest revision of the database, without a change log or a raft log. */

@@ -1,7 +1,7 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
-import { usageError } from '../../errors.ts';
+import { usageError, WardenError } from '../../errors.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { requireRevision } from '../../mvcc/state.ts';
 import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
@@ -15,12 +15,15 @@ import { openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
-import { passedOverNotes } from './passed-over.ts';
+import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
 
 export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
   readonly source: RestoreSource;
   /** Undefined means the newest revision of the source. */
   readonly revision: bigint | undefined;
+  /** The newer data in the stores. These are among the notes too. */
+  readonly passedOver?: readonly string[];
+  readonly warnings?: readonly string[];
   /** Set for a backup. */
   readonly chosen?: ChosenRecoveryPoint;
   /** This field and the next are set for a member's data directory. */
@@ -66,7 +69,9 @@ async function openSurvivor({ member, revision }: MemberSelector, inputs: Restor
   const { name, clusterId } = factsOf(directory);
   const log = { unapplied: directory.log?.entries.length ?? 0, warnings: directory.warnings };
   const survivor = { name, usedBy, noEtcd, etcdOrigin, lostEntries, log, reconstruction };
-  return { source, summary, revision, notes, survivor, clusterId };
+  const passedOver = inputs.catalog === undefined ? [] : flawedBackupNotes(inputs.catalog, directory.writtenMs);
+  const warnings = unlistedWarnings(inputs, directory.writtenMs);
+  return { source, summary, revision, notes: [...notes, ...passedOver], passedOver, warnings, survivor, clusterId };
 }
 
 async function openBackup(
@@ -94,8 +99,11 @@ async function openBackup(
     now: context.now(),
     command: (...args) => command('etcd-warden', 'restore', ...args),
     ask: inputs.ask,
+  }).catch((error: unknown) => {
+    throw withUnlistedHint(error, inputs);
   });
-  notes.push(...passedOverNotes(catalog, chosen));
+  const passedOver = passedOverNotes(catalog, chosen);
+  notes.push(...passedOver);
 
   const firstPages = await summarizeBackup(chosen, { store }, inputs, context);
   notes.push(...firstPages.notes);
@@ -113,7 +121,15 @@ async function openBackup(
     recoveryPoint === undefined
       ? sourceOfBackup(backup, stores, identities, context, { store, kubernetes })
       : sourceOfRecoveryPoint(recoveryPoint, { stores, changeStores, identities, store }, context, kubernetes);
-  return { source, chosen, summary, revision, notes };
+  const warnings = unlistedWarnings(inputs, chosen.reachedMs ?? backup.timeMs);
+  return { source, chosen, summary, revision, notes, passedOver, warnings };
+}
+
+function withUnlistedHint(error: unknown, inputs: RestoreInputs): unknown {
+  if (!(error instanceof WardenError) || error.code !== 'nothing-found') return error;
+  const [unlisted] = unlistedWarnings(inputs, inputs.catalog?.backups.at(-1)?.timeMs);
+  if (unlisted === undefined) return error;
+  return new WardenError(error.code, error.message, { hint: [unlisted, error.hint].filter(Boolean).join('. '), cause: error });
 }
 
 function onStore(catalog: Catalog, store: string): Catalog {

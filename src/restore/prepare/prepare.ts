@@ -41,6 +41,8 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       minor,
       chosen: opened.chosen,
       survivor: opened.survivor,
+      passedOver: opened.passedOver ?? [],
+      warnings: opened.warnings ?? [],
       summary: opened.summary,
       mayHaveLeases: mayHaveLeases(opened, context.config),
       close: () => opened.source.close(),

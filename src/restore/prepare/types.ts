@@ -89,6 +89,10 @@ export interface PreparedRestore {
   /** The cluster of the data and its other generations, in hexadecimal. Empty for a snapshot file. */
   readonly clusterIds: readonly string[];
   readonly notes: readonly string[];
+  /** The notes that name newer data in the stores, beyond those of `chosen`. */
+  readonly passedOver: readonly string[];
+  /** They name a newer snapshot that is not among the backups. */
+  readonly warnings: readonly string[];
   /** Reasons to refuse the restore. Nothing has been changed yet. */
   readonly refusals: readonly WardenError[];
   close(): Promise<void>;

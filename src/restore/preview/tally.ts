@@ -172,6 +172,6 @@ function byImportance(a: Group, b: Group): number {
   return rank(a) - rank(b) || total(b) - total(a);
 }
 
-export function total(group: Readonly<Record<RestoreEffect, number>>): number {
+function total(group: Readonly<Record<RestoreEffect, number>>): number {
   return group.gone + group.back + group.changed;
 }

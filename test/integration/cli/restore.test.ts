@@ -282,27 +282,31 @@ describe('the source of a restore', () => {
     expect((await restore('--at', '2020-01-01', '--data-dir', join(testDirectory, 'none'))).code).toBe(10);
   });
 
-  test('the warning about leases is printed if a client has one, or if that is unknown, but not for the lock of the backup', async () => {
+  test('a warning names the leader key of Patroni until --without covers it, and ignores the lock of the backup', async () => {
     const own = await startCluster({ minor: MINOR });
     const ownStore = join(testDirectory, 'store');
     const backUp = () => warden('backup', '--endpoints', own.endpoints[0]!, '--to', ownStore);
     const warns = async (name: string, ...args: string[]): Promise<boolean> => {
       const { code, stdout, stderr } = await warden('restore', ...args, '--from', ownStore, '--data-dir', join(testDirectory, name));
       expect(code, stderr).toBe(0);
-      return (stdout + stderr).includes('Patroni');
+      const text = (stdout + stderr).replaceAll(/\s+/g, ' ');
+      expect(text).not.toContain('with a lease');
+      return /warning: the leader key \/service\/pg\/leader .*--without \/service\/pg\/leader/.test(text);
     };
     try {
       await own.fill({ keys: 5, valueBytes: 10 });
       await backUp();
       expect(await warns('none', 'latest', '--plan')).toBe(false);
       expect(await warns('none', 'latest')).toBe(false);
-      expect(await warns('older', '--revision', '2')).toBe(true);
+      expect(await warns('older', '--revision', '2')).toBe(false);
 
       const lease = (await own.etcdctl(['lease', 'grant', '900'])).split(' ')[1]!;
       await own.etcdctl(['put', '/service/pg/leader', 'pg1', '--lease', lease]);
+      await own.etcdctl(['put', '/service/pg/members/pg1', '{}', '--lease', lease]);
       await backUp();
       expect(await warns('leased', 'latest', '--plan')).toBe(true);
       expect(await warns('leased', 'latest')).toBe(true);
+      expect(await warns('leased', 'latest', '--without', '/service/pg/leader', '--replace')).toBe(false);
     } finally {
       await own.stop();
     }

@@ -20,7 +20,14 @@ export interface BuildSpec extends Partial<Pick<BuildRequest, 'minor' | 'builder
 }
 
 export type BuildReport =
-  | { readonly ok: true; readonly kept: readonly string[]; readonly builder: string; readonly reason: string; readonly hash: number }
+  | {
+      readonly ok: true;
+      readonly kept: readonly string[];
+      readonly builder: string;
+      readonly reason: string;
+      readonly hash: number;
+      readonly warnings: readonly string[];
+    }
   | { readonly ok: false; readonly code: string; readonly message: string; readonly hint?: string };
 
 export function requestOf(spec: BuildSpec): BuildRequest {
@@ -42,8 +49,15 @@ export function requestOf(spec: BuildSpec): BuildRequest {
 
 export async function runBuild(spec: BuildSpec): Promise<BuildReport> {
   try {
-    const { targets, builder, record } = await buildMembers(requestOf(spec), restoreContext());
-    return { ok: true, kept: targets.flatMap(({ kept }) => kept), builder: builder.name, reason: builder.reason, hash: record.hash };
+    const { targets, builder, record, warnings } = await buildMembers(requestOf(spec), restoreContext());
+    return {
+      ok: true,
+      kept: targets.flatMap(({ kept }) => kept),
+      builder: builder.name,
+      reason: builder.reason,
+      hash: record.hash,
+      warnings,
+    };
   } catch (error) {
     return { ok: false, ...errorDetails(error) };
   }

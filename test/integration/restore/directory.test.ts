@@ -366,6 +366,54 @@ describe('a disk', () => {
 });
 
 describe.runIf(isRoot)('the owner', () => {
+  const owners = (name: string): string[] => {
+    const paths = [name, ...readdirSync(at(name), { recursive: true, encoding: 'utf8' }).map((below) => join(name, below))];
+    return [...new Set(paths.map((path) => `${statSync(at(path)).uid}:${statSync(at(path)).gid}`))];
+  };
+
+  function makeVolume(uid: number, mode: number): void {
+    mkdirSync(at('m1'));
+    chownSync(at('m1'), uid, uid);
+    chmodSync(at('m1'), mode);
+  }
+
+  test.each([0, 1000])('is that of the old data in a volume of user %i that everyone may write to', async (uid) => {
+    makeVolume(uid, 0o777);
+    fillOld(at('m1'));
+    chownSync(at('m1/member'), 1001, 0);
+    expect(await runBuild(buildSpec({ replace: true }))).toMatchObject({ ok: true, warnings: [] });
+    expect(owners('m1')).toEqual(['1001:0']);
+  });
+
+  test('is that of data that was set aside in a mount point', async () => {
+    makeVolume(0, 0o777);
+    for (const name of ['lost+found', 'member.before-restore-20261123T010203Z']) mkdirSync(at('m1', name));
+    chownSync(at('m1/member.before-restore-20261123T010203Z'), 1001, 0);
+    expect(await runBuild(buildSpec())).toMatchObject({ ok: true, warnings: [] });
+    expect(owners('m1/member')).toEqual(['1001:0']);
+  });
+
+  test('is unknown in an empty volume that everyone may write to, which a warning says', async () => {
+    makeVolume(0, 0o777);
+    expect(await runBuild(buildSpec())).toMatchObject({ warnings: [expect.stringContaining(`chown -R USER ${at('m1')}`)] });
+  });
+
+  test('gets a warning if it may not write to the mount point', async () => {
+    makeVolume(0, 0o755);
+    mkdirSync(at('m1/lost+found'));
+    expect(await runBuild(buildSpec({ owner: { uid: 11, gid: 22 } }))).toMatchObject({
+      warnings: [expect.stringContaining(`chown 11:22 ${at('m1')}`)],
+    });
+  });
+
+  test("is the user who restores into root's volume", () => {
+    chmodSync(directory, 0o755);
+    makeVolume(0, 0o777);
+    mkdirSync(at('m1/lost+found'));
+    expect(runBuildVia([], buildSpec(), { uid: 65_534 })).toMatchObject({ ok: true });
+    expect(statSync(at('m1/member/snap/db')).uid).toBe(65_534);
+  });
+
   test('is that of the replaced directory, else that of the parent directory, unless one is specified', async () => {
     fillOld(at('m1'));
     chownSync(at('m1'), 1234, 2345);
@@ -375,10 +423,6 @@ describe.runIf(isRoot)('the owner', () => {
     expect(await runBuild(buildSpec({ targets: inheriting }))).toMatchObject({ ok: true });
     const named = buildSpec({ owner: { uid: 11, gid: 22 }, targets: [{ member: 'm3', dataDir: at('m3') }] });
     expect(await runBuild(named)).toMatchObject({ ok: true });
-    const owners = (name: string): string[] => {
-      const paths = [name, ...readdirSync(at(name), { recursive: true, encoding: 'utf8' }).map((below) => join(name, below))];
-      return [...new Set(paths.map((path) => `${statSync(at(path)).uid}:${statSync(at(path)).gid}`))];
-    };
     expect(['m1', 'm2', 'logs', 'm3'].map(owners)).toEqual([['1234:2345'], ['3456:4567'], ['3456:4567'], ['11:22']]);
   });
 

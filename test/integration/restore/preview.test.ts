@@ -109,7 +109,7 @@ describe('with the running cluster', () => {
 
     const { code, text } = await call(...flags, '--plan');
     expect(code).toBe(0);
-    expect(text).toMatch(/would undo 6 changes/);
+    expect(text).toMatch(/would bring back\s+2\s+keys,\s+revert\s+1\s+key\s+and\s+remove\s+3\s+keys/);
     expect(text.indexOf('PersistentVolume')).toBeLessThan(text.indexOf('1. stop'));
     // Excluded keys disappear too.
     expect(linesOf(await preview(0, ...flags, '--without', '/registry/configmaps/'))).toContain('gone ConfigMap shop kept');

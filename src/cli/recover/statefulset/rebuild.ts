@@ -112,7 +112,7 @@ async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Scree
     later: retainedSteps(session, journal.retained),
     kept,
     cleanUp: [],
-    isPartial: journal.owesStores === true || !journal.hasStores || !isComplete,
+    isPartial: journal.owesStores === true || !isComplete,
     json: { clusterId, revision, oldData: kept, endpoint: null, kubernetes: null },
   });
 }

@@ -1,8 +1,11 @@
 /** Decides who owns the restored directories. On most hosts etcd runs as a dedicated user. */
+import { constants, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { isRoot, mayChownTo, currentOwner, type Owner } from '../../../data-dir/owner.ts';
+import { isRoot, mayChownTo, currentOwner, findDataOwner, type Owner } from '../../../data-dir/owner.ts';
 import { refused, usageError } from '../../../errors.ts';
+import { command, quote } from '../../../util/quote.ts';
 import { runBinary } from '../../../util/run-binary.ts';
+import type { BuildRequest } from '../types.ts';
 import type { Directory } from './location.ts';
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
@@ -33,15 +36,49 @@ async function lookUpId(name: string, [binary, ...args]: readonly [string, ...st
 }
 
 /**
- * A new directory gets the owner of the directory that it replaces. If there is none, root uses the owner of the parent
- * directory. Other users keep ownership themselves, because a parent such as /tmp belongs to root.
- * @param etcdUser takes the place of root, whose files etcd could not open
+ * A new directory gets the owner of the directory that it replaces, or else of its parent. That need not be etcd's user
+ * if it is root, or if others may write to the directory, as in a container's volume. Then the owner of the old data counts.
+ * @param etcdUser counts if the directory has no old data
  */
 export async function resolveOwner({ template, buildDirectory }: Directory, wanted: Owner | undefined, etcdUser?: Owner): Promise<Owner> {
   if (wanted !== undefined) return wanted;
-  const stats = template?.stats ?? (isRoot() ? await stat(buildDirectory) : undefined);
-  if (stats?.uid === 0 && etcdUser !== undefined) return etcdUser;
-  return stats === undefined ? currentOwner() : { uid: stats.uid, gid: stats.gid };
+  // Other users keep ownership themselves, because a parent such as /tmp belongs to root.
+  if (template === undefined && !isRoot()) return currentOwner();
+  const stats = template?.stats ?? (await stat(buildDirectory));
+  const directoryOwner = { uid: stats.uid, gid: stats.gid };
+  if (stats.uid !== 0 && !isShared(stats)) return directoryOwner;
+
+  const dataOwner = template && (await findDataOwner(template.path));
+  if (dataOwner !== undefined && dataOwner.uid !== 0) return dataOwner;
+  if (!isRoot()) return currentOwner();
+  return etcdUser ?? directoryOwner;
+}
+
+function isShared({ mode }: Stats): boolean {
+  return (mode & (constants.S_IWGRP | constants.S_IWOTH)) !== 0;
+}
+
+/** Says why etcd may be unable to use a restored directory. Call it before the old data is moved. */
+export async function findOwnerWarnings(
+  directory: Directory,
+  { owner: wanted, etcdUser }: Pick<BuildRequest, 'owner' | 'etcdUser'>,
+): Promise<string[]> {
+  const { path, built, existing } = directory;
+  if (existing === undefined || !isRoot()) return [];
+  const { uid, gid } = await resolveOwner(directory, wanted, etcdUser);
+
+  // A mount point keeps its owner, and etcd checks at its start that it may write there.
+  const isLockedOut = built === 'inside' && uid !== 0 && uid !== existing.uid && !isShared(existing);
+  if (isLockedOut)
+    return [`etcd's user (${uid}) may not write to ${path}: before you start etcd, run \`${command('chown', `${uid}:${gid}`, path)}\``];
+
+  // Many hosts give each user a group, so only root's directories are shared through their group.
+  const isOpen = existing.uid === 0 ? isShared(existing) : (existing.mode & constants.S_IWOTH) !== 0;
+  const isUserKnown = (wanted ?? etcdUser ?? (await findDataOwner(path))) !== undefined;
+  if (!isOpen || isUserKnown) return [];
+  return [
+    `other users may write to ${path}, but only user ${uid} may read the restored data. If etcd runs as another user, as in many containers, run \`chown -R USER ${quote(path)}\` before you start it`,
+  ];
 }
 
 export function checkOwner(path: string, owner: Owner): void {

@@ -1,0 +1,29 @@
+/** Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped. */
+import { exists } from '../../data-dir/files.ts';
+import { setupFor } from '../../platform/platform.ts';
+import { CONTROL_PLANE, heldPathOf, manifestOf } from '../../platform/static-pods.ts';
+import type { HostState } from '../plan/types.ts';
+import type { PreparedRestore } from '../prepare/prepare.ts';
+
+type ManifestLocation = 'in-place' | 'held' | 'missing';
+
+export async function readHostState({ request, platform, everyTarget, summary }: PreparedRestore): Promise<HostState> {
+  const restored = everyTarget.filter(({ member }) => request.targets.some((target) => target.member === member));
+  // A restore into the directory of a running etcd is refused, so only another directory can be in use.
+  const running = restored.find(({ member, movedFrom }) => movedFrom !== undefined && setupFor(platform, member).isRunning === true);
+  const etcdManifest = platform.platform === 'kubeadm' ? await findManifest(platform.unit ?? 'etcd') : undefined;
+  const pods = await Promise.all(CONTROL_PLANE.map(async (pod) => ({ pod, location: await findManifest(pod) })));
+  return {
+    runningOn: running?.movedFrom,
+    mustStopEtcd: etcdManifest === undefined ? running !== undefined : etcdManifest === 'in-place',
+    isManifestMissing: etcdManifest === 'missing',
+    startedPods: pods.filter(({ location }) => location === 'in-place').map(({ pod }) => pod),
+    knownPods: pods.filter(({ location }) => location !== 'missing').map(({ pod }) => pod),
+    oldVoters: summary?.members.filter(({ isLearner }) => !isLearner).length ?? 0,
+  };
+}
+
+async function findManifest(pod: string): Promise<ManifestLocation> {
+  if (await exists(manifestOf(pod))) return 'in-place';
+  return (await exists(heldPathOf(pod))) ? 'held' : 'missing';
+}
