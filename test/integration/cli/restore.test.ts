@@ -277,7 +277,7 @@ describe('the source of a restore', () => {
     expect(result).toMatchObject({ code: 0 });
     expect(result.stdout).toContain(`from ${older.id} in ${store}: the SHA-256 matches`);
     expect(result.stdout).toContain(`recorded in ${store}, so that`);
-    expect(result.stdout).toMatch(/^the data of default is ready in .*^etcd is NOT STARTED yet\. Do not let clients connect/ms);
+    expect(result.stdout).toMatch(/^the data of default is ready in .*^etcd STILL RUNS ON THE OLD DATA in .*Do not let clients connect/ms);
     expect(result.stderr).toContain(`note: ${older.id} was started 0s before ${older.time}`);
     expect((await restore('--at', '2020-01-01', '--data-dir', join(testDirectory, 'none'))).code).toBe(10);
   });
