@@ -20,9 +20,8 @@ import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clust
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
-import { abortAfter, isTimeUp, withTimeout } from '../../util/timeouts.ts';
+import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
-import { wait } from '../../util/waiting.ts';
 import { detectDivergence } from './divergence-probe.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -210,7 +209,7 @@ class ClusterProbe {
       members.some(({ error }) => isDropped(error)) && isMajorityDown({ members, quorum: this.#quorumOf(members), strays: [] });
     const graceMs = this.#quorumOf(members) ? this.#options.leaderlessGraceMs : undefined;
     const reads = Promise.all(this.#pendingReads.values());
-    if (graceMs !== undefined) await Promise.race([reads, wait(graceMs, this.#closed.signal).catch(() => undefined)]);
+    if (graceMs !== undefined) await raceTimeout(graceMs, undefined, () => reads).catch(() => undefined);
     else if (!isHopeless) await reads;
     for (const endpoint of this.#pendingReads.keys())
       if (!this.#reads.has(endpoint)) this.#reads.set(endpoint, { code: 'no-quorum', message: `the member at ${endpoint} has no leader` });

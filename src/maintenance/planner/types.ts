@@ -175,6 +175,8 @@ export interface Growth {
   readonly horizonMs: number;
   /** The growth since a round last examined the cluster. */
   readonly addedBytes: number;
+  /** The free bytes that the file had when it last grew. They were too scattered for new values. Set only by a daemon. */
+  readonly unusableBytes?: number;
   /** Set only by a daemon, oldest first. */
   readonly written?: readonly WrittenMark[];
   /** Set only for the run of a timer. */

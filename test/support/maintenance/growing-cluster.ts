@@ -31,6 +31,8 @@ export interface Story {
   readonly compactor?: 'kubernetes' | 'etcd' | undefined;
   /** What is wrong with the third member. With `holds-pages`, it frees nothing, and no metric says why. */
   readonly trouble?: 'down' | 'partitioned' | 'holds-pages' | undefined;
+  /** The free pages that are too scattered for new values. */
+  readonly scattered?: number;
   /** A compaction scans 40 000 keys in a second. */
   readonly keys?: number;
   /** The first revisions, which created the live keys and contain no history. */
@@ -58,7 +60,10 @@ export function simulate(story: Story): Outcome {
 function runDaemon(cluster: GrowingCluster): void {
   const tracker = new GrowthTracker();
   while (!cluster.hasEnded) {
-    tracker.observe({ inUseBytes: cluster.inUse, quotaBytes: QUOTA, revision: cluster.state().revision }, cluster.second * 1000);
+    tracker.observe(
+      { inUseBytes: cluster.inUse, quotaBytes: QUOTA, revision: cluster.state().revision, fileBytes: cluster.file },
+      cluster.second * 1000,
+    );
     if (tracker.isRoundDue) {
       const { growth } = tracker;
       tracker.markPlanned();
@@ -111,6 +116,10 @@ class GrowingCluster {
 
   get inUse(): number {
     return Math.round(this.#live + this.#history);
+  }
+
+  get file(): number {
+    return this.#file;
   }
 
   get hasEnded(): boolean {
@@ -183,7 +192,8 @@ class GrowingCluster {
     const { history = 0, live = 0 } = this.#story.load(this.second);
     const bytes = (history + live) * QUOTA;
     if (bytes === 0) return;
-    if (this.inUse + bytes >= QUOTA) {
+    const scattered = (this.#story.scattered ?? 0) * QUOTA;
+    if (this.inUse + scattered + bytes >= QUOTA) {
       this.outcome.refusedSeconds += 1;
       return;
     }
@@ -193,7 +203,7 @@ class GrowingCluster {
     this.#history += history * QUOTA;
     this.#live += live * QUOTA;
     this.#unfreed += bytes;
-    this.#file = Math.max(this.#file, this.inUse);
+    this.#file = Math.max(this.#file, this.inUse + scattered);
   }
 
   #compact(revision: number): void {

@@ -106,6 +106,10 @@ function isUnderPressure({ state, policy, request }: Case): boolean {
   return isFull && policy.compaction !== 'off' && (request.kind === 'routine' || request.kind === 'trim');
 }
 
+function isAlmostFull({ members }: ClusterState): boolean {
+  return members.some(({ reachable, dbSizeInUse, quota }) => reachable && dbSizeInUse >= 0.97 * (quota.bytes ?? Infinity));
+}
+
 /** `major * 1e6 + minor * 1e3 + patch`. */
 function number(version: string): number {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);
@@ -121,7 +125,9 @@ const ALWAYS: Record<string, Invariant> = {
   'no action while CORRUPT is active': ({ state }) => !state.alarms.some(({ type }) => type === 'CORRUPT'),
   'no action while members disagree': ({ state }) => state.disagreement === undefined,
   'no action while another process holds the lock': ({ state }) => state.lock.state !== 'elsewhere',
-  'no action while a member is being defragmented': ({ state }) => !state.members.some(({ gauges }) => gauges?.defragInflight === true),
+  'no action but an urgent cut while a member is being defragmented': ({ state, action }) =>
+    (['compact', 'await-compaction', 'await-snapshot'].includes(action.kind) && isAlmostFull(state) && !hasNoSpaceAlarm(state)) ||
+    !state.members.some(({ gauges }) => gauges?.defragInflight === true),
   'no pause and no disarming while a member may be blocked': ({ state, action }) =>
     action.kind === 'compact' ||
     action.kind === 'await-compaction' ||

@@ -151,7 +151,7 @@ export class QuotaGuard {
     const { clock, wake } = this.#context;
     const usage = fullestOf([{ ...status, quota }]);
     if (usage === undefined) return;
-    this.#tracker.observe({ ...usage, revision: status.revision }, clock.monotonicMs());
+    this.#tracker.observe({ ...usage, revision: status.revision, fileBytes: status.dbSize }, clock.monotonicMs());
     if (this.#tracker.isRoundDue) wake();
   }
 

@@ -117,6 +117,12 @@ describe('near the quota', () => {
     });
   });
 
+  test('a member that hangs in a defragmentation delays a cut only until NOSPACE is imminent', () => {
+    const hung = { reachable: false, silent: true, readMs: undefined, gauges: { ...memberState('m1').gauges!, defragInflight: true } };
+    const withHung = (mib: number) => next(using(mib, {}, (number) => (number === 3 ? hung : {})));
+    expect([withHung(900), withHung(980)]).toEqual([undefined, expect.stringMatching(/^compact/)]);
+  });
+
   test('a member that has outgrown the assumed quota has a larger one', () => {
     expect(next(using(3000, {}, () => ({ quota: { bytes: 2048 * MIB, source: 'default' } })))).toBeUndefined();
   });
@@ -165,8 +171,8 @@ describe('near the quota', () => {
 test('at the same growth, large values are cut earlier, because each commit copies several of them', () => {
   const isDueAfter = (writes: bigint) => {
     const tracker = new GrowthTracker();
-    tracker.observe({ inUseBytes: 39 * MIB, quotaBytes: 64 * MIB, revision: 100n }, 0);
-    tracker.observe({ inUseBytes: 42 * MIB, quotaBytes: 64 * MIB, revision: 100n + writes }, 6_000);
+    tracker.observe({ inUseBytes: 39 * MIB, fileBytes: 39 * MIB, quotaBytes: 64 * MIB, revision: 100n }, 0);
+    tracker.observe({ inUseBytes: 42 * MIB, fileBytes: 42 * MIB, quotaBytes: 64 * MIB, revision: 100n + writes }, 6_000);
     return tracker.isRoundDue;
   };
   expect([isDueAfter(3_000n), isDueAfter(3n)]).toEqual([false, true]);

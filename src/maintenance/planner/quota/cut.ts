@@ -3,7 +3,7 @@
  * the result (cut-result.ts), and repeats that until enough is free.
  */
 import { formatBytes } from '../../../util/units.ts';
-import { isRefused, refused, unlessRefused, type Check, type Decision } from '../check.ts';
+import { asWarning, isRefused, refused, unlessRefused, type Check, type Decision } from '../check.ts';
 import { compactTo, emergencyTargetOf } from '../compaction-target.ts';
 import { compactorOf } from '../compactor.ts';
 import { awaitCompaction, compacting } from '../defragmentation.ts';
@@ -26,7 +26,10 @@ export function planCut(view: View): Decision | undefined {
   if (!hasHistoryWorthCutting(pressure)) return settled(nothingToGain(pressure));
 
   // A failed defragmentation is no reason to let the database fill up.
-  const gates = gatesFor('compaction', view).filter(({ rule }) => rule !== 'backing-off');
+  const checks = gatesFor('compaction', view).filter(({ rule }) => rule !== 'backing-off');
+  // Nor is one that never ends.
+  const isUrgent = pressure.isImminent || spareMsOf(pressure, view.state) <= 0;
+  const gates = checks.map((check) => (isUrgent && check.rule === 'defrag-inflight' ? asWarning(check) : check));
   const wait = settledSizes === undefined ? waitForSizes(pressure, view, gates) : undefined;
   if (wait !== undefined) return wait;
 

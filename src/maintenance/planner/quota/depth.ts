@@ -37,7 +37,8 @@ export function stepMsOf({ live, past }: Pick<ClusterState, 'live' | 'past'>): n
 export function spareMsOf({ inUseBytes, quotaBytes }: Pressure, state: ClusterState): number {
   const bytesPerSecond = state.growth?.bytesPerSecond ?? 0;
   if (bytesPerSecond <= 0) return Infinity;
-  return ((quotaBytes - inUseBytes) / bytesPerSecond) * 1000 - STEPS_IN_RESERVE * stepMsOf(state);
+  const roomBytes = quotaBytes - inUseBytes - (state.growth?.unusableBytes ?? 0);
+  return (roomBytes / bytesPerSecond) * 1000 - STEPS_IN_RESERVE * stepMsOf(state);
 }
 
 export function bytesWrittenIn(ms: number, { growth }: Pick<ClusterState, 'growth'>): number {

@@ -24,6 +24,8 @@ const MIN_RATE_SPAN_MS = 5_000;
 const RATE_HALF_LIFE_MS = 60_000;
 /** However fast a burst is, the daemon reserves at most this share of the quota for it. */
 const MAX_RESERVED_SHARE = 0.5;
+/** Free pages that were too scattered for one writer may suit the next, so no more than this share is written off. */
+const MAX_UNUSABLE_SHARE = 0.25;
 /** If a round has left a member under pressure, the next one is due when this share of the remaining room is gone. */
 const REPLAN_ROOM_SHARE = 0.1;
 /** Below this share of the quota, earlier growth is forgotten. */
@@ -35,7 +37,7 @@ const TIMER_MARGIN = 1.25;
 const MAX_EXTRAPOLATION = 4;
 const RECENT_RUNS = 6;
 
-type Probed = Usage & { readonly revision: bigint };
+type Probed = Usage & { readonly revision: bigint; readonly fileBytes: number };
 type Timed = Probed & { readonly atMs: number };
 
 /** Follows the probes of a daemon, and decides when it probes and plans again. All times are monotonic. */
@@ -44,6 +46,7 @@ export class GrowthTracker {
   #bytesPerSecond = 0;
   #msPerWrite = 0;
   #stepMs = 0;
+  #unusableBytes = 0;
   #written: readonly WrittenMark[] = [];
   /** The most bytes in use since the last compaction. They go up and down by a few pages, which is no growth. */
   #peakBytes = 0;
@@ -54,9 +57,9 @@ export class GrowthTracker {
   /** The fewest bytes in use since the last round. Undefined once the pressure has ended. */
   #plannedBytes: number | undefined;
 
-  observe({ inUseBytes, quotaBytes, revision }: Probed, atMs: number): void {
+  observe({ inUseBytes, quotaBytes, revision, fileBytes }: Probed, atMs: number): void {
     const before = this.#last;
-    const usage = { inUseBytes, quotaBytes, revision, atMs };
+    const usage = { inUseBytes, quotaBytes, revision, fileBytes, atMs };
     this.#last = usage;
     if (before === undefined || inUseBytes < EMPTY_SHARE * quotaBytes) this.#baseBytes = inUseBytes;
 
@@ -67,6 +70,11 @@ export class GrowthTracker {
     this.#written = withWrite(continues ? this.#written : [], revision, addedBytes, quotaBytes);
     this.#peakBytes = continues && !wasCompacted ? Math.max(this.#peakBytes, inUseBytes) : inUseBytes;
     this.#wasCut = false;
+
+    // The file grows only if none of its free pages fit.
+    const freeBytes = Math.max(0, fileBytes - inUseBytes);
+    const hasFileGrown = continues && !wasCompacted && fileBytes > before.fileBytes;
+    this.#unusableBytes = Math.min(freeBytes, hasFileGrown ? MAX_UNUSABLE_SHARE * quotaBytes : this.#unusableBytes);
 
     if (!isUnderPressure(usage, this.growth)) this.#plannedBytes = undefined;
     else if (this.#plannedBytes !== undefined) this.#plannedBytes = Math.min(this.#plannedBytes, inUseBytes);
@@ -102,6 +110,7 @@ export class GrowthTracker {
       horizonMs: Math.min(neededMs, affordableMs),
       addedBytes: inUseBytes - this.#baseBytes,
       written: this.#written,
+      unusableBytes: this.#unusableBytes,
     };
   }
 

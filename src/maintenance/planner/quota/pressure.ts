@@ -36,7 +36,7 @@ export interface Pressure extends Usage {
   readonly member: MemberState;
   /** What no compaction frees. */
   readonly liveBytes: number;
-  /** The growth that is expected before etcd-warden can act again. */
+  /** How far the file may be ahead of these bytes in use before etcd-warden can act again. */
   readonly expectedBytes: number;
   /** A cut begins at `limitBytes` in use, and aims at `targetBytes`. */
   readonly limitBytes: number;
@@ -115,7 +115,9 @@ export function isCutShort(state: Pick<ClusterState, 'past' | 'compactRevision'>
 }
 
 function expectedBytesOf(growth: Growth | undefined, atMostMs = Infinity): number {
-  return growth === undefined ? 0 : (growth.bytesPerSecond * Math.min(growth.horizonMs, atMostMs)) / 1000;
+  if (growth === undefined) return 0;
+  const { bytesPerSecond, horizonMs, unusableBytes = 0 } = growth;
+  return (bytesPerSecond * Math.min(horizonMs, atMostMs)) / 1000 + unusableBytes;
 }
 
 /** An estimate from samples can be far too high, and must not be the reason for an outage. */

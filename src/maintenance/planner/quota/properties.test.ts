@@ -82,6 +82,16 @@ describe('with a daemon', () => {
     );
   });
 
+  test('free pages that are too scattered for new values do not count as room', () => {
+    fc.assert(
+      fc.property(surroundings, percent(5, 25), (given, scattered) => {
+        const story = { ...given, live: 0.1, history: 0.1, scattered, load: () => ({ history: 1 / 180 }), seconds: 600 };
+        expect(simulate(story).refusedSeconds).toBe(0);
+      }),
+      { ...RUNS, numRuns: Math.ceil(RUNS.numRuns / 4) },
+    );
+  });
+
   test('a member that frees nothing costs no more history than the others need', () => {
     const story = { ...PLAIN, history: 0.7, load: () => ({ history: 1 / 600 }), seconds: 150 };
     const { cuts } = simulate({ ...story, trouble: 'holds-pages' });
