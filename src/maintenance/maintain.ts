@@ -87,7 +87,7 @@ async function runPlanned(
     },
     open: (endpoint) => new MemberClient(access, endpoint),
     maintenanceClient,
-    keyPrefix: cluster.keyPrefix.replace(/\/+$/, ''),
+    keyPrefix: cluster.keyPrefix,
     events: { logger: context.logger, progress: context.progress },
     signal: context.signal,
     now: context.now,

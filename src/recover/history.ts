@@ -8,7 +8,7 @@ import { newestAcceptedBackup } from '../catalog/eligible.ts';
 import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { withMember } from '../etcd/client/member-client.ts';
-import { identityKey } from '../etcd/kv/own-keys.ts';
+import { ownKey } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
@@ -63,7 +63,7 @@ export function compareWithMember(
     withMember(access, status.endpoint, async (client) => {
       const read = async (request: Parameters<typeof client.page>[0]): Promise<KeyValue[]> =>
         (await client.page({ ...request, serializable: true }, signal)).records.map(parseKeyValue);
-      const identity = Buffer.from(identityKey(keyPrefix));
+      const identity = Buffer.from(ownKey(keyPrefix, 'identity'));
       const live = await read({ key: ZERO, rangeEnd: ZERO, keysOnly: true, limit: SAMPLED_KEYS });
       const own = await readLastRecords(records, live, identity, signal);
       // Compaction keeps the newest record of a key, so a key that has existed since before this host stopped is on its disk.

@@ -2,7 +2,7 @@
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { openMaintenanceClient } from '../etcd/kv/maintenance-client.ts';
-import { recoveringKey } from '../etcd/kv/own-keys.ts';
+import { ownKey } from '../etcd/kv/own-keys.ts';
 import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
@@ -195,14 +195,14 @@ async function announce({ clusterId }: OldCluster, probe: AddressProbe, { cluste
   const access = await probe.accessTo(clusterId);
   if (access === undefined) return;
   const client = openMaintenanceClient(access, { keyPrefix });
-  await withTimeout(KEY_TIMEOUT_MS, signal, (limited) => client.writeKey(recoveringKey(keyPrefix), clusterId, limited))
+  await withTimeout(KEY_TIMEOUT_MS, signal, (limited) => client.writeKey(ownKey(keyPrefix, 'recovering'), clusterId, limited))
     .catch(() => undefined)
     .finally(() => client.close());
 }
 
 /** Whether a recovery of this cluster has waited for its members. A restored database can carry the key of an earlier cluster. */
 export async function isAnnounced(endpoint: string, clusterId: string, context: RecoverContext): Promise<boolean> {
-  const request = { key: Buffer.from(recoveringKey(context.cluster.keyPrefix)), serializable: true };
+  const request = { key: Buffer.from(ownKey(context.cluster.keyPrefix, 'recovering')), serializable: true };
   const page = await withTimeout(KEY_TIMEOUT_MS, context.signal, (limited) =>
     withMember(accessAt(context, endpoint), endpoint, (client) => client.page(request, limited)),
   ).catch(() => undefined);

@@ -1,7 +1,7 @@
 /** Counts what clients have written to the new cluster. etcd-warden's own keys do not count. */
 import { isIP } from 'node:net';
 import { withMember } from '../etcd/client/member-client.ts';
-import { ownKeys } from '../etcd/kv/own-keys.ts';
+import { ownKeys, ownRange } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
@@ -49,14 +49,12 @@ export async function listApiServers(access: ClusterAccess, signal: AbortSignal)
 
 /** A backup contains the lock under which it was taken, which expires in the new cluster. */
 export async function countOwnKeys(access: ClusterAccess, { cluster: { keyPrefix }, signal }: RecoverContext): Promise<number> {
-  const prefix = keyPrefix.replace(/\/+$/, '');
   const isOwn = ownKeys(keyPrefix);
   let count = 0;
   const visit = ({ key }: KeyValue): void => {
     if (isOwn(key)) count++;
   };
-  // `0` follows the slash.
-  await scanKeys(access, [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)], visit, signal);
+  await scanKeys(access, ownRange(keyPrefix), visit, signal);
   return count;
 }
 

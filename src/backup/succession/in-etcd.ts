@@ -2,7 +2,7 @@
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import { FailoverClient } from '../../etcd/kv/failover-client.ts';
-import { successionKey } from '../../etcd/kv/own-keys.ts';
+import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { readKey, swapKey } from '../../etcd/kv/single-key.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import {
@@ -34,7 +34,7 @@ export interface ServedSuccessions {
  * @throws WardenError if the member does not respond, or the user may not read the key
  */
 export async function readSuccession(access: ClusterAccess, endpoint: string, options: KeyOptions): Promise<ServedSuccessions> {
-  const request = { key: Buffer.from(successionKey(options.keyPrefix)), serializable: true };
+  const request = { key: Buffer.from(ownKey(options.keyPrefix, 'succession')), serializable: true };
   const page = await withMember(access, endpoint, (client) => client.page(request, options.signal));
   const clusterId = hex(page.clusterId);
   const found = page.records.flatMap((bytes) => decodeSuccessions(parseKeyValue(bytes).value));
@@ -53,7 +53,7 @@ export async function writeSuccessions(
   records: readonly Succession[],
   { keyPrefix, signal }: KeyOptions,
 ): Promise<void> {
-  const key = successionKey(keyPrefix);
+  const key = ownKey(keyPrefix, 'succession');
   const client = new FailoverClient(access, { clusterId: BigInt(`0x${clusterId}`) });
   try {
     await client.run(`recording ${key}`, signal, async (attempt) => {

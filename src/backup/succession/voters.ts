@@ -2,7 +2,7 @@
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import { FailoverClient } from '../../etcd/kv/failover-client.ts';
-import { votersKey } from '../../etcd/kv/own-keys.ts';
+import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { writeKey } from '../../etcd/kv/single-key.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { hexId, integer, record } from '../../format/json-readers.ts';
@@ -36,7 +36,7 @@ export function expectedVoters(records: readonly Succession[], clusterId: string
 /** Returns undefined if the key is missing or cannot be read. */
 export async function readAcceptedSize(access: ClusterAccess, endpoint: string, options: KeyOptions): Promise<AcceptedSize | undefined> {
   try {
-    const request = { key: Buffer.from(votersKey(options.keyPrefix)), serializable: true };
+    const request = { key: Buffer.from(ownKey(options.keyPrefix, 'voters')), serializable: true };
     const [found] = (await withMember(access, endpoint, (client) => client.page(request, options.signal))).records;
     return found && record<AcceptedSize>({ clusterId: hexId, voters: integer })(parseJson(parseKeyValue(found).value), '');
   } catch {
@@ -50,7 +50,7 @@ export async function acceptSize(
   { clusterId, voters }: ClusterView,
   { keyPrefix, signal }: KeyOptions,
 ): Promise<void> {
-  const key = votersKey(keyPrefix);
+  const key = ownKey(keyPrefix, 'voters');
   const client = new FailoverClient(access, { clusterId });
   try {
     await client.run(`recording ${key}`, signal, (attempt) =>

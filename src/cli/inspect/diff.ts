@@ -5,7 +5,7 @@ import { formatBytes } from '../../util/units.ts';
 import { usageError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
-import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
+import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import {
   type DiffCounts,
   type Difference,
@@ -140,7 +140,7 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
   ]);
   const client = new KeysClient(accessOf(live.from));
   try {
-    const identity = Buffer.from(identityKey(live.from.keyPrefix));
+    const identity = Buffer.from(ownKey(live.from.keyPrefix, 'identity'));
     const same = await checkSameEtcd({ directory: backup.from.directory, revision: backup.revision, live: client, identity, signal });
     return same.kind === 'same';
   } finally {

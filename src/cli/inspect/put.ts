@@ -5,7 +5,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
-import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
+import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
@@ -121,7 +121,7 @@ async function checkSameHistory(
   const revision = BigInt(manifest.revision);
   const { revision: reached } = observedClusterOf(view);
   if (reached < revision) return { kind: 'other', why: `the cluster is at revision ${reached}, the backup at ${revision}` };
-  return checkSameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
+  return checkSameEtcd({ directory, revision, live, identity: Buffer.from(ownKey(keyPrefix, 'identity')), signal });
 }
 
 async function buildPlan(

@@ -2,6 +2,7 @@
  * Keeps in etcd which problems each receiver was told about, because a Job has no disk that outlives it. The record is
  * a cache: without it, a run sends all current problems again.
  */
+import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -46,7 +47,7 @@ export async function updateSentNotices(
     await update([]);
     return;
   }
-  const key = Buffer.from(`${cluster.keyPrefix.replace(/\/+$/, '')}/notified/${cluster.name}/${sender}`);
+  const key = Buffer.from(ownKeyIn(cluster.keyPrefix, 'notified', `${cluster.name}/${sender}`));
   const tryInEtcd = async <Result>(call: (keys: KeysClient, deadline: AbortSignal) => Promise<Result>): Promise<Result | undefined> => {
     let keys: KeysClient | undefined;
     try {

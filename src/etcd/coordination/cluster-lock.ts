@@ -10,7 +10,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Coordination, LockResult } from './coordination.ts';
 import { hex } from '../ids.ts';
-import { lockKey } from '../kv/own-keys.ts';
+import { ownKey } from '../kv/own-keys.ts';
 import { isClusterMismatch } from './leased-key.ts';
 import { OTHER_CLUSTER_HINT } from '../cluster/cluster-selection.ts';
 import { SEPARATE_HINT } from '../cluster/separate-clusters.ts';
@@ -311,7 +311,7 @@ export class ClusterLock {
 }
 
 function stuckLockHint(keyPrefix: string): string {
-  return `unless an operator has written it on purpose, remove it with \`${command('etcdctl', 'del', lockKey(keyPrefix))}\``;
+  return `unless an operator has written it on purpose, remove it with \`${command('etcdctl', 'del', ownKey(keyPrefix, 'lock'))}\``;
 }
 
 const POLICY_BY_CODE: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPermission' | 'otherCluster'>> = {

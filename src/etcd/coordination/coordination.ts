@@ -15,7 +15,7 @@ import { FailoverClient } from '../kv/failover-client.ts';
 import { type Campaign, runCampaign } from './leader-election.ts';
 import { holdLock, type Lock } from './lock-renewal.ts';
 import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
-import { identityKey, lockKey } from '../kv/own-keys.ts';
+import { ownKey, ownKeyIn } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 import { readSlot, recordSlot, isSlotServed } from './slots.ts';
 import type { ClusterAccess } from '../types.ts';
@@ -90,13 +90,13 @@ export interface CoordinationOptions {
 export function openCoordination(access: ClusterAccess, options: CoordinationOptions): Coordination {
   const { lockTtlSeconds = 30, leaderTtlSeconds = 15 } = options;
   const holder = `${hostname()} pid ${process.pid} ${randomBytes(3).toString('hex')}`;
-  const prefix = options.keyPrefix.replace(/\/+$/, '');
+  const { keyPrefix: prefix } = options;
   const logger = (options.logger ?? silentLogger).child({ cluster: access.name });
   const client = new FailoverClient(access, { clusterId: options.clusterId, logger });
   const held = new Set<Lock>();
   const campaigns = new Set<Campaign>();
-  const slotKey = `${prefix}/slots/${access.name}`;
-  const leaderKey = `${prefix}/leader/${access.name}`;
+  const slotKey = ownKeyIn(prefix, 'slots', access.name);
+  const leaderKey = ownKeyIn(prefix, 'leader', access.name);
   const value = (purpose: string): Holder => ({ holder, purpose, since: new Date().toISOString() });
 
   async function lock(
@@ -107,7 +107,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     // Two locks in the same process also exclude each other.
     const own = { ...value(purpose), holder: `${holder} ${randomBytes(3).toString('hex')}` };
     const ttlSeconds = Math.min(wantedSeconds, MAX_TTL_SECONDS);
-    const key = new LeasedKey(client, lockKey(prefix), own, { ttlSeconds });
+    const key = new LeasedKey(client, ownKey(prefix, 'lock'), own, { ttlSeconds });
     let acquired = await key.acquire(signal);
     const mayExpire = acquired.outcome === 'held-by-other' && !isStuck(acquired.holder);
     if (outlive && mayExpire && !(await key.isHolderAlive(signal))) acquired = await key.acquire(signal);
@@ -120,7 +120,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
 
   async function heldBy(other: Holder, signal: AbortSignal | undefined): Promise<LockResult> {
     if (!isStuck(other)) return { outcome: 'held-by-other', holder: describeHolder(other) };
-    const reason = `the key ${lockKey(prefix)} has ${other.stuckWith}, so no etcd-warden process holds it (its value: ${describeHolder(other)})`;
+    const reason = `the key ${ownKey(prefix, 'lock')} has ${other.stuckWith}, so no etcd-warden process holds it (its value: ${describeHolder(other)})`;
     // A failed read must not stop a backup. Two concurrent NOSPACE recoveries choose the same steps.
     const elected = await readActiveDaemon(signal).catch(() => undefined);
     signal?.throwIfAborted();
@@ -156,13 +156,13 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     lock,
     readActiveDaemon,
     readHolders: async (signal) => {
-      const key = new LeasedKey(client, lockKey(prefix), value(''), { ttlSeconds: lockTtlSeconds });
+      const key = new LeasedKey(client, ownKey(prefix, 'lock'), value(''), { ttlSeconds: lockTtlSeconds });
       const [leader, lockHolder] = await Promise.all([electionKey().read(signal), key.read(signal)]);
       return { elected: leader, lock: lockHolder };
     },
     isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
-    ensureIdentityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
+    ensureIdentityRevision: (signal) => ensureIdentityRevision(client, ownKey(prefix, 'identity'), signal),
     campaign: (purpose) => {
       const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger);
       campaigns.add(campaign);

@@ -1,4 +1,5 @@
 /** Finds the shortest lease of the cluster's clients, which limits how long the whole cluster may pause. */
+import { ownKey, ownRange } from '../../etcd/kv/own-keys.ts';
 import { type MemberClient, withMember } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
@@ -19,7 +20,7 @@ export async function fetchLeases(
   try {
     return await withMember(access, leader.endpoint, async (client) => {
       const ids = await client.leases(MAX_LEASES, signal);
-      const own = await fetchOwnLeases(client, keyPrefix.replace(/\/+$/, ''), signal);
+      const own = await fetchOwnLeases(client, keyPrefix, signal);
       const leases = await Promise.all(ids.filter((id) => !own.has(id)).map((id) => client.leaseTtl(id, signal)));
       const ttlsMs = leases.filter(({ left }) => left >= 0n).map(({ granted }) => Number(granted) * 1000);
       return { shortestTtlMs: ttlsMs.length === 0 ? undefined : Math.min(...ttlsMs) };
@@ -32,9 +33,10 @@ export async function fetchLeases(
 
 /** The lock's lease is chosen to outlast the pause, and a daemon that loses its lease campaigns again. */
 async function fetchOwnLeases(client: MemberClient, prefix: string, signal: AbortSignal): Promise<ReadonlySet<bigint>> {
+  const [key, rangeEnd] = ownRange(prefix, 'leader');
   const pages = await Promise.all([
-    client.page({ key: Buffer.from(`${prefix}/lock`) }, signal),
-    client.page({ key: Buffer.from(`${prefix}/leader/`), rangeEnd: Buffer.from(`${prefix}/leader0`), limit: BigInt(MAX_LEASES) }, signal),
+    client.page({ key: Buffer.from(ownKey(prefix, 'lock')) }, signal),
+    client.page({ key, rangeEnd, limit: BigInt(MAX_LEASES) }, signal),
   ]);
   return new Set(pages.flatMap(({ records }) => records.map((record) => parseKeyValue(record).lease)));
 }

@@ -5,6 +5,7 @@
  * and dates revisions, so a problem with the record never stops a round.
  */
 import { join } from 'node:path';
+import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
@@ -59,7 +60,7 @@ const MAX_ATTEMPTS = 5;
 export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   const { logger, now } = options;
   const keys: NonNullable<RecordOptions['keys']> = options.keys ?? new KeysClient(options.access);
-  const key = Buffer.from(`${options.keyPrefix.replace(/\/+$/, '')}/maintenance/${options.name}`);
+  const key = Buffer.from(ownKeyIn(options.keyPrefix, 'maintenance', options.name));
   const path = join(options.stateDir, 'maintenance', `${options.name}.json`);
   let past: MaintenanceHistory = EMPTY_HISTORY;
   /** The cluster ID from the file, until etcd has reported its own. */

@@ -1,4 +1,5 @@
 /** Follows the writes of clients, because etcd updates its bytes in use only when it commits. */
+import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
@@ -24,7 +25,7 @@ export async function awaitCommits(state: ClusterState, context: StepContext): P
   if (await seesAdvances(AWAITED_ADVANCES, AWAITED_ADVANCES * WATCHED_INTERVALS, state, context)) return;
   for (let commit = 0; commit < STALE_COMMITS; commit++) {
     // Without this write, the size is only stale for a while.
-    await maintenanceClient.provePut(`${keyPrefix}/probe`, signal).catch(() => undefined);
+    await maintenanceClient.provePut(ownKey(keyPrefix, 'probe'), signal).catch(() => undefined);
     await wait(intervalMsOf(context), signal);
   }
 }

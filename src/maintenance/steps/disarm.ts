@@ -2,6 +2,7 @@
  * Disarms NOSPACE for each member by its ID. ID 0 would disarm all alarms, and could also remove a new CORRUPT alarm. A
  * test write then verifies that etcd accepts writes again.
  */
+import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
@@ -49,7 +50,7 @@ export async function disarm(
 
 async function verifyWrite({ maintenanceClient, keyPrefix, signal }: StepContext): Promise<void> {
   try {
-    await maintenanceClient.provePut(`${keyPrefix}/probe`, signal);
+    await maintenanceClient.provePut(ownKey(keyPrefix, 'probe'), signal);
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof WardenError && error.code === 'permission-denied') throw error;

@@ -17,7 +17,7 @@ export interface StepContext {
   readonly probe: (signal: AbortSignal) => Promise<Observation>;
   readonly open: (endpoint: string) => StepClient;
   readonly maintenanceClient: Pick<MaintenanceClient, 'compact' | 'provePut'>;
-  /** The prefix of etcd-warden's own keys in etcd, without a trailing slash. */
+  /** The prefix of etcd-warden's own keys in etcd. */
   readonly keyPrefix: string;
   readonly note: (change: Change) => Promise<void>;
   readonly events: Pick<JobContext, 'logger' | 'progress'>;

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { asError } from '../../errors.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -45,7 +46,7 @@ export function openRecordStore({
   logger,
 }: RecordStoreOptions): ReplaceRecordStore {
   // There is one key per cluster, because only one member is replaced at a time, whether it is given by name or by ID.
-  const key = `${keyPrefix.replace(/\/+$/, '')}/replace/${cluster}`;
+  const key = ownKeyIn(keyPrefix, 'replace', cluster);
   // The file name uses a hash, because a member name may contain any character.
   const path = join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
 

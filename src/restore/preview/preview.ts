@@ -7,7 +7,7 @@ import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../../errors.ts';
 import { accessThrough } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
-import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
+import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { type DiffCounts, type DiffSide, snapshotSide } from '../../inspect/diff.ts';
@@ -205,7 +205,7 @@ async function isSameCluster(
 ): Promise<boolean> {
   // A snapshot file does not record its cluster ID.
   if (snapshot.backup?.manifest.clusterId !== hex(clusterId) || newest < revision || keyPrefix === undefined) return false;
-  const found = await checkSameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
+  const found = await checkSameEtcd({ directory, revision, live, identity: Buffer.from(ownKey(keyPrefix, 'identity')), signal });
   // Old keys also match after a rollback, so check for divergence too.
   return found.kind === 'same' && !(await hasDiverged(snapshot.backup.manifest));
 }

@@ -10,7 +10,7 @@ import { backUpEachCluster } from '../../../src/backup/backup.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { hex } from '../../../src/etcd/ids.ts';
-import { successionKey } from '../../../src/etcd/kv/own-keys.ts';
+import { ownKey } from '../../../src/etcd/kv/own-keys.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import { findJoinRefusal } from '../../../src/backup/succession/contest.ts';
 import { readSuccession, writeSuccessions } from '../../../src/backup/succession/in-etcd.ts';
@@ -166,7 +166,7 @@ test.concurrent('old members that return are told to join, on both sides, and th
   expect(await on(m2, 'member', 'replace', 'm1', '--dry-run', '--from', store)).toMatchObject(refusal);
   await writeSuccessions(cluster.access({ endpoints: [m2.endpoint] }), predecessor, [record], key);
   expect(await on(m2, 'member', 'replace', 'm1', '--dry-run')).toMatchObject(refusal);
-  await cluster.etcdctl(['del', successionKey(key.keyPrefix)], { endpoints: [m2.endpoint] });
+  await cluster.etcdctl(['del', ownKey(key.keyPrefix, 'succession')], { endpoints: [m2.endpoint] });
 
   // One old member is left. It has no quorum, and only the store knows why.
   await m3.kill();
