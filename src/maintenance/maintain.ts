@@ -18,7 +18,7 @@ import { isWorthWaiting, type RoundOptions, runRound } from './round.ts';
 import { DEFAULT_TIMINGS, type StepTimings } from './steps/step-context.ts';
 import type { MaintainRequest, Observation, RoundResult } from './types.ts';
 
-/** A trim pauses no member, and backups already tolerate the compactions of etcd and Kubernetes. */
+/** A cut pauses no member, and backups already tolerate the compactions of etcd and Kubernetes. */
 const NO_LOCK: RoundOptions['lock'] = { confirm: () => Promise.resolve() };
 
 /** The lock of a dead process expires after this time, or later if a long pause is predicted. */
@@ -48,8 +48,8 @@ export async function maintain(
     // If only learners are configured, start again through the voters, because a learner cannot grant the lock.
     const voters = prefetched.access === undefined ? voterFallbackAccess(access, before.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
-    // Trims can be seconds apart, and the scheduled rounds report the same.
-    for (const note of notes) context.logger[request.work.kind === 'trim' ? 'debug' : 'warn']({ cluster: cluster.name }, note);
+    // Cuts can be seconds apart, and the scheduled rounds report the same.
+    for (const note of notes) context.logger[request.work.kind === 'cut' ? 'debug' : 'warn']({ cluster: cluster.name }, note);
 
     for (const change of changesBeforeRound(request, before, planned)) await record.note(change, context.signal);
     const { result, after } = await runPlanned(request, planned, resources, context, timing);
@@ -57,7 +57,7 @@ export async function maintain(
     for (const change of hasActed ? changesAfterRound(request, after) : []) await record.note(change, context.signal);
 
     const notices = isAutomatic(request.work) ? noticesOf(before, after, planned.policy) : [];
-    const cost = request.work.kind === 'trim' ? { stepMs: stepMsOf(after) } : {};
+    const cost = request.work.kind === 'cut' ? { stepMs: stepMsOf(after) } : {};
     return { ...result, last: lastDoneOf(record.current()), notices, quotaWarnings: quotaWarningsOf(after, planned.policy), ...cost };
   });
 }
@@ -99,20 +99,20 @@ async function runPlanned(
     if (first.action === undefined && !isWorthWaiting(first))
       return { cluster: cluster.name, outcome: first.complete ? 'nothing' : 'refused', actions: [], plan: first, failure: undefined };
     const options = { cluster: cluster.name, request: work, policy, record, context: stepContext };
-    if (work.kind === 'trim') return runRound({ ...options, lock: NO_LOCK, first: observation });
+    if (work.kind === 'cut') return runRound({ ...options, lock: NO_LOCK, first: observation });
     return withLock(resources, state, { request, leaseSeconds }, context, (lock) => runRound({ ...options, lock }));
   }
 
-  const trim = roundRequest.kind === 'routine' ? await run({ kind: 'trim', since: roundRequest.since }) : undefined;
-  if (trim?.outcome === 'failed') return { result: trim, after: state };
+  const cut = roundRequest.kind === 'routine' ? await run({ kind: 'cut', since: roundRequest.since }) : undefined;
+  if (cut?.outcome === 'failed') return { result: cut, after: state };
   const rest = await run(roundRequest);
-  const actions = [...(trim?.actions ?? []), ...rest.actions];
+  const actions = [...(cut?.actions ?? []), ...rest.actions];
   const outcome = rest.outcome === 'nothing' && actions.length > 0 ? 'done' : rest.outcome;
   return { result: { ...rest, outcome, actions }, after: state };
 }
 
 function isAutomatic({ kind }: Work): boolean {
-  return kind === 'routine' || kind === 'trim';
+  return kind === 'routine' || kind === 'cut';
 }
 
 /**

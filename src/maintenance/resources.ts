@@ -22,8 +22,8 @@ import { marksOf, readStoredTimes } from './revision-times.ts';
 import { samplesFile } from './samples.ts';
 import type { MaintainRequest, Observation } from './types.ts';
 
-/** Clients keep filling the database, so a trim hardly waits for the stores. */
-const TRIM_STORE_TIMEOUT_MS = 2_000;
+/** Clients keep filling the database, so a cut hardly waits for the stores. */
+const CUT_STORE_TIMEOUT_MS = 2_000;
 
 /** Data that the caller has already fetched, so that members and stores are not queried twice. */
 export interface Prefetched {
@@ -52,7 +52,7 @@ export async function withResources<T>(
   const { config, logger, signal, now } = context;
   const { elected, fileBytesPerSecond } = request;
   const { kind } = request.work;
-  const storeTimeoutMs = kind === 'trim' ? TRIM_STORE_TIMEOUT_MS : undefined;
+  const storeTimeoutMs = kind === 'cut' ? CUT_STORE_TIMEOUT_MS : undefined;
   const cluster = clusterOf(config, request.cluster);
   const { name, keyPrefix } = cluster;
   const access = prefetched.access ?? accessOf(cluster);
@@ -76,14 +76,14 @@ export async function withResources<T>(
       disagreement: () => stored.disagreement,
       growth: growthReaderOf(request),
       partitionedMs: request.partitionedMs,
-      readDisks: kind === 'trim' ? undefined : diskReader(cluster, config),
+      readDisks: kind === 'cut' ? undefined : diskReader(cluster, config),
       defragments: kind === 'defrag',
       lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
       now,
       logger,
     });
     // The daemon reports the growth of a file only if that is about to reach the quota.
-    const isUrgent = kind === 'trim' || fileBytesPerSecond !== undefined;
+    const isUrgent = kind === 'cut' || fileBytesPerSecond !== undefined;
     // Live keys are counted only once per round, because counting reads the whole database.
     let live: Promise<ClusterState['live']> | undefined;
     const probe = async (inner: AbortSignal): Promise<Observation> => {
@@ -114,8 +114,8 @@ async function countLiveData(
   isUrgent: boolean,
   signal: AbortSignal,
 ): Promise<ClusterState['live']> {
-  const { measureLiveData, TRIM_SCAN_LIMITS } = await import('./observe/live-data.ts');
-  return measureLiveData(access, state, signal, isUrgent ? TRIM_SCAN_LIMITS : undefined);
+  const { measureLiveData, CUT_SCAN_LIMITS } = await import('./observe/live-data.ts');
+  return measureLiveData(access, state, signal, isUrgent ? CUT_SCAN_LIMITS : undefined);
 }
 
 /** A timer's growth is measured at the first probe, before the round has changed the sizes. */

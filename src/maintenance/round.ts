@@ -168,7 +168,7 @@ class Round {
     const { cluster, context, record, request } = this.#options;
     const actions = this.#actions;
     const outcome = outcomeOf(last, actions);
-    const endsEarlierFailure = outcome === 'done' && request.kind !== 'trim' && record.current().failure !== undefined;
+    const endsEarlierFailure = outcome === 'done' && request.kind !== 'cut' && record.current().failure !== undefined;
     if (endsEarlierFailure) await record.note({ kind: 'recovered', atMs: context.now().getTime() }, context.signal);
     context.events.logger.debug({ outcome, actions: actions.length, why: last.refusals[0]?.message }, 'the maintenance round finished');
     return { cluster, outcome, actions, plan: last, failure: undefined };
@@ -251,8 +251,8 @@ async function recordFailure(
   );
   // A lost lock or a missing role does not indicate a cluster problem, so it does not extend the daemon's backoff.
   const isClusterProblem = code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine');
-  // A trim is retried within seconds, and must not delay NOSPACE recovery.
-  if (isClusterProblem && request.kind !== 'trim')
+  // A cut is retried within seconds, and must not delay NOSPACE recovery.
+  if (isClusterProblem && request.kind !== 'cut')
     await record.note({ kind: 'failed', atMs: context.now().getTime(), rule: code, reason: message }, context.signal);
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };
 }

@@ -18,7 +18,7 @@ import { type ElectionState, isActive, type LeadershipState, type StartLeadershi
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
-import { QuotaGuard } from './quota/guard.ts';
+import { CutSchedule } from './quota/cut-schedule.ts';
 import type { OpenStatusClient } from './quota/size-probe.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
@@ -72,7 +72,7 @@ export class ClusterController {
   readonly #drills: DrillSchedule;
   readonly #recording: RecorderSupervisor;
   readonly #maintenance: MaintenanceSchedule;
-  readonly #quotaGuard: QuotaGuard;
+  readonly #cuts: CutSchedule;
   readonly #leaders: LeaderChanges;
   readonly #observer: Observer;
   readonly #doctorRuns: DoctorSchedule;
@@ -115,7 +115,7 @@ export class ClusterController {
       () => void this.#observer.probe(true),
       () => this.#schedule.backupNow().job.done,
     );
-    this.#quotaGuard = new QuotaGuard(config, {
+    this.#cuts = new CutSchedule(config, {
       ...context,
       probe: (sample) => this.#observer.probe(sample),
       membersDisagree: () => this.#disagreement !== undefined,
@@ -147,7 +147,7 @@ export class ClusterController {
       },
       onView: (view) => {
         const { observation } = this.#observer;
-        if (observation !== undefined) this.#quotaGuard.onObservation(observation);
+        if (observation !== undefined) this.#cuts.onObservation(observation);
         this.#leaders.observe(view);
         this.#succession.onView(view);
       },
@@ -180,7 +180,7 @@ export class ClusterController {
       this.#verification,
       this.#drills,
       this.#maintenance,
-      this.#quotaGuard,
+      this.#cuts,
       this.#observer,
       this.#doctorRuns,
       this.#succession,
@@ -206,7 +206,7 @@ export class ClusterController {
     const isDecided = this.#leadership !== undefined;
     if (this.#hadBackups) this.#ports.metrics.forgetCluster(this.#config.name, BACKUP_METRICS);
     const parts: Readonly<Record<string, () => number>> = {
-      quota: () => this.#quotaGuard.tick(nowMs),
+      quota: () => this.#cuts.tick(nowMs),
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
       repair: () => this.#repair.tick(nowMs),
@@ -253,7 +253,7 @@ export class ClusterController {
     await this.observe();
 
     // The quota comes first, so that it never waits for a failing store, or for the pages that a snapshot holds.
-    await this.#quotaGuard.runIfDue();
+    await this.#cuts.runIfDue();
     const isRecovery = this.#maintenance.status().signals?.noSpace === true;
     if (isRecovery) await this.#maintenance.runNow();
 
@@ -326,7 +326,7 @@ export class ClusterController {
       this.#drills,
       this.#recording,
       this.#maintenance,
-      this.#quotaGuard,
+      this.#cuts,
       this.#doctorRuns,
       this.#succession,
     ];

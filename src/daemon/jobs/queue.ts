@@ -48,7 +48,7 @@ const JOB_HISTORY_SIZE = 100;
 /** How many clusters may run a round concurrently. A round may wait a long time for a member that does not come back. */
 const MAINTENANCE_SLOTS = 2;
 /** How many clusters may compact ahead of their quota concurrently. Each needs a process for a few seconds. */
-const TRIM_SLOTS = 4;
+const CUT_SLOTS = 4;
 /** Doctor runs share a process (executor.ts). Each takes seconds, and there may be hundreds of clusters, each due every 15 minutes. */
 const DOCTOR_SLOTS = 4;
 /** An urgent round is retried every minute. Without this limit, the backup might never start. */
@@ -99,7 +99,7 @@ export class JobQueue {
   readonly #slots: Record<Lane, number> = {
     backup: 1,
     maintenance: MAINTENANCE_SLOTS,
-    trim: TRIM_SLOTS,
+    cut: CUT_SLOTS,
     heavy: 1,
     copy: 1,
     light: 1,
@@ -252,8 +252,8 @@ export class JobQueue {
   #mustWait({ kind, cluster, urgent }: Entry): boolean {
     if (!JOBS[kind].exclusive) return false;
     // A round would plan with sizes that are about to change.
-    const isTrimming = (other: Entry): boolean => other.kind === 'trim' && other.cluster === cluster;
-    if (kind === 'maintain' && !urgent && this.#inState('running').some(isTrimming)) return true;
+    const isCutting = (other: Entry): boolean => other.kind === 'trim' && other.cluster === cluster;
+    if (kind === 'maintain' && !urgent && this.#inState('running').some(isCutting)) return true;
     const conflicting = (state: JobView['state']): Entry[] =>
       this.#inState(state).filter((other) => other.cluster === cluster && JOBS[other.kind].exclusive);
     if (conflicting('running').some((other) => !this.#mayBeBypassed(other))) return true;

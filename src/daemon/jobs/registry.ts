@@ -20,7 +20,7 @@ import type { BackupRequest } from '../../backup/take/backup-run.ts';
 import type { MaintainRequest } from '../../maintenance/types.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
-export type Lane = 'backup' | 'maintenance' | 'trim' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
+export type Lane = 'backup' | 'maintenance' | 'cut' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
 
 interface Job {
   readonly lane: Lane;
@@ -67,9 +67,9 @@ export const JOBS = {
     exclusive: true,
     run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),
   },
-  /** Compacts ahead of the quota, beside any other job. */
+  /** Runs a cut, beside any other job. Metrics and the API show this older name. */
   trim: {
-    lane: 'trim',
+    lane: 'cut',
     order: 0,
     exclusive: false,
     run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),

@@ -21,8 +21,8 @@ const LATEST_REVISIONS = 1000n;
 /** Below this share of the live data, those writes are only heartbeats. */
 const MIN_RECENT_SHARE = 0.01;
 
-/** Clients keep filling the database while a trim counts. */
-export const TRIM_SCAN_LIMITS: LiveLimits = { ...QUICK_SCAN_LIMITS, maxMs: 2_000, estimateMs: 1_500 };
+/** Clients keep filling the database while a cut counts. */
+export const CUT_SCAN_LIMITS: LiveLimits = { ...QUICK_SCAN_LIMITS, maxMs: 2_000, estimateMs: 1_500 };
 
 interface Pass {
   readonly prefixes: Groups<{ keys: number; bytes: number }>;

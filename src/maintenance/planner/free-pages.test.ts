@@ -26,7 +26,7 @@ function single(file: number, inUse: number, live: number, changes: Partial<Clus
 
 function cutBefore(minutes: number): Partial<ClusterState> {
   const atMs = NOW_MS - minutes * MINUTE_MS;
-  return { past: { ...EMPTY_PAST, cut: { atMs, earlyMs: atMs, revision: 1000n, step: 0, headRevision: 5000n } } };
+  return { past: { ...EMPTY_PAST, cut: { atMs, isEarly: true, earlyMs: atMs, revision: 1000n, step: 0, headRevision: 5000n } } };
 }
 
 const actionOf = (state: ClusterState, policy = POLICY) => actionText(plan(state, policy, ROUTINE));

@@ -72,7 +72,7 @@ function decide(view: View): Decision {
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planDisarm(view) : noActiveAlarm(view));
     case 'routine':
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planRecovery(view) : routine(view));
-    case 'trim':
+    case 'cut':
       if (noSpace.length > 0) return finished('NOSPACE is active, so its recovery compacts the history');
       return planCut(view) ?? finished('no further cut is due');
     case 'defrag':

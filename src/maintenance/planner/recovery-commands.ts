@@ -40,7 +40,7 @@ export type RecoveryAdvice =
     }
   | { readonly kind: 'decision'; readonly decision: OperatorDecision; readonly refusals: readonly Refusal[] };
 
-export type ManualWork = Exclude<Work, { readonly kind: 'routine' | 'trim' }>;
+export type ManualWork = Exclude<Work, { readonly kind: 'routine' | 'cut' }>;
 
 export const RECOVERY = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies ManualWork;
 

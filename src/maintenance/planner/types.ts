@@ -153,7 +153,9 @@ export interface PastCut {
   readonly freedLess?: readonly string[];
   /** No member freed the bytes that were known to be in the removed revisions. */
   readonly wasInVain?: true;
-  /** The time of the last step with `isEarly`. */
+  /** This step removed history that its owner may still want. */
+  readonly isEarly: boolean;
+  /** The time of the last such step. */
   readonly earlyMs?: number | undefined;
   /** Who filled the history at that time. */
   readonly writer?: TopWriter | undefined;
@@ -332,7 +334,7 @@ export type Work =
   /** The daemon's work: all members that cross a threshold. */
   | { readonly kind: 'routine' }
   /** Only the part of that work that cannot wait: keep the history within the quota. */
-  | { readonly kind: 'trim' }
+  | { readonly kind: 'cut' }
   | {
       readonly kind: 'defrag';
       /** Under NOSPACE, `all` means the full recovery. */

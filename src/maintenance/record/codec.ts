@@ -34,7 +34,7 @@ const anyString: Reader<string> = (value, path) => {
 
 const readRevision: Reader<bigint> = (value, path) => BigInt(decimal(value, path));
 
-const readCut = record<PastCut>({
+const readStoredCut = record<Omit<PastCut, 'isEarly'>>({
   atMs: nonNegative,
   revision: readRevision,
   step: integer,
@@ -46,6 +46,12 @@ const readCut = record<PastCut>({
   writer: optional(record<NonNullable<PastCut['writer']>>({ writer: optional(anyString), place: anyString })),
   floor: optional(record<NonNullable<PastCut['floor']>>({ atMs: nonNegative, bytes: nonNegative, keys: nonNegative })),
 });
+
+/** Releases up to 1.3.0 mark an early cut only by two equal times, so every release keeps those, and reads them. */
+const readCut: Reader<PastCut> = (value, path) => {
+  const cut = readStoredCut(value, path);
+  return { ...cut, isEarly: cut.earlyMs === cut.atMs };
+};
 
 const readDefrag = record<PastDefrag>({
   atMs: nonNegative,

@@ -21,13 +21,13 @@ export function changesBeforeRound(
   const changes: Change[] = [];
   // The marks also show how often the timer fires, so each run leaves only one.
   const mark = { timeMs: state.nowMs, revision: state.revision };
-  if (withoutDaemon === true && work.kind !== 'trim') changes.push({ kind: 'observed', mark, lastRun: lastRunOf(state) });
+  if (withoutDaemon === true && work.kind !== 'cut') changes.push({ kind: 'observed', mark, lastRun: lastRunOf(state) });
   else if (work.kind === 'routine' && needsMark(state, policy)) changes.push({ kind: 'observed', mark });
 
   const foreign = foreignCompactionOf(state);
   // A compaction of our own is about to hide the last one of someone else.
   const isTelling = hasBacklog(state) || plan.action?.kind === 'compact';
-  const isObserving = (work.kind === 'routine' || work.kind === 'trim') && !plan.noSpace;
+  const isObserving = (work.kind === 'routine' || work.kind === 'cut') && !plan.noSpace;
   const isNew = foreign !== state.past.foreign;
   if (isObserving && isTelling && isNew && isCompactorUnknown(state, policy)) changes.push({ kind: 'compacted-elsewhere', foreign });
   return changes;

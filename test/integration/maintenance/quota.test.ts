@@ -113,7 +113,7 @@ test('a flood of new keys that is too large to read costs no history, however ne
   const member = cluster.members[0]!;
   await churnUntil(member, 0.97 * quotaBackendBytes, (write) => `/events/${write}`);
   const subject = product({ directory: temporaryDirectory('quota'), cluster });
-  const round = await maintain({ cluster: 'main', work: { kind: 'trim' }, elected: true }, subject.context());
+  const round = await maintain({ cluster: 'main', work: { kind: 'cut' }, elected: true }, subject.context());
   expect(round).toMatchObject({ actions: [], notices: [{ code: 'live-data-grows' }] });
 });
 

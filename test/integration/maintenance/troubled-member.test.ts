@@ -75,7 +75,7 @@ test('a member that holds its pages costs no further history, even if no metric 
   const snapshot = await stalledSnapshot(holder!);
   const clusterOptions = { maintenance: { metricsUrl: `${holder!.metrics}/missing` } };
   const subject = product({ directory: temporaryDirectory('troubled'), cluster, clusterOptions });
-  for (let round = 0; round < 2; round++) await maintain({ cluster: 'main', work: { kind: 'trim' }, elected: true }, subject.context());
+  for (let round = 0; round < 2; round++) await maintain({ cluster: 'main', work: { kind: 'cut' }, elected: true }, subject.context());
   expect(await inUseShare(holder!)).toBeGreaterThan(0.8);
   snapshot.close();
   expect(await inUseShare(other!)).toBeGreaterThan(0.6);
@@ -95,7 +95,7 @@ test('a leader that sends a raft snapshot costs no further history', async () =>
   await until(isSending, 'no raft snapshot is being sent');
 
   const subject = product({ directory: temporaryDirectory('troubled'), cluster });
-  await maintain({ cluster: 'main', work: { kind: 'trim' }, elected: true }, subject.context());
+  await maintain({ cluster: 'main', work: { kind: 'cut' }, elected: true }, subject.context());
   expect(await inUseShare(leader)).toBeGreaterThan(0.8);
   expect(await inUseShare(other!)).toBeGreaterThan(0.6);
   expect(await inUseShare(other!)).toBeLessThan(0.8);

@@ -68,7 +68,7 @@ function runDaemon(cluster: GrowingCluster): void {
       const { growth } = tracker;
       tracker.markPlanned();
       cluster.pass(JOB_START_SECONDS);
-      const steps = cluster.trim(growth);
+      const steps = cluster.cut(growth);
       tracker.markFinished({ stepMs: stepMsOf(cluster.state()), wasCut: steps > 0 });
     } else cluster.pass(Math.floor(tracker.probeIntervalMs / 1000));
   }
@@ -76,7 +76,7 @@ function runDaemon(cluster: GrowingCluster): void {
 
 function runTimer(cluster: GrowingCluster, everySeconds: number): void {
   while (!cluster.hasEnded) {
-    cluster.trim(growthSinceLastRun(cluster.state()));
+    cluster.cut(growthSinceLastRun(cluster.state()));
     const { nowMs, revision } = cluster.state();
     const lastRun = { atMs: nowMs, inUseBytes: cluster.inUse };
     cluster.past = withChange(cluster.past, { kind: 'observed', mark: { timeMs: nowMs, revision }, lastRun });
@@ -137,13 +137,13 @@ class GrowingCluster {
   }
 
   /** A compaction frees its space when it has scanned the live keys. @returns the number of steps */
-  trim(growth: Growth | undefined): number {
+  cut(growth: Growth | undefined): number {
     const before = this.state(growth);
     const inUse = this.inUse / QUOTA;
     let steps = 0;
     for (; !this.hasEnded; steps++) {
       const planned = this.state(growth);
-      const { action } = plan(planned, POLICY, { kind: 'trim', since: before.nowMs });
+      const { action } = plan(planned, POLICY, { kind: 'cut', since: before.nowMs });
       if (action === undefined) break;
       if (action.kind !== 'compact' || action.cut === undefined || steps > 40) throw new Error(`step ${steps}: ${JSON.stringify(action)}`);
       this.pass(Math.ceil(this.#keys / SCANNED_KEYS_PER_SECOND));

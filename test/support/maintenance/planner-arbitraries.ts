@@ -199,7 +199,7 @@ export const requests: fc.Arbitrary<RoundRequest> = fc.oneof(
       yes: fc.boolean(),
     }),
   },
-  { weight: 1, arbitrary: fc.constant<RoundRequest>({ kind: 'trim', since: NOW_MS }) },
+  { weight: 1, arbitrary: fc.constant<RoundRequest>({ kind: 'cut', since: NOW_MS }) },
   { weight: 1, arbitrary: fc.constant<RoundRequest>({ kind: 'disarm', since: NOW_MS, yes: true }) },
 );
 

@@ -103,7 +103,7 @@ function isBriefAndNearQuota(testCase: Case): boolean {
 /** Whether automatic maintenance may cut history, because a member has most of its quota in use. */
 function isUnderPressure({ state, policy, request }: Case): boolean {
   const isFull = state.members.some(({ reachable, dbSizeInUse, quota }) => reachable && dbSizeInUse >= 0.75 * (quota.bytes ?? Infinity));
-  return isFull && policy.compaction !== 'off' && (request.kind === 'routine' || request.kind === 'trim');
+  return isFull && policy.compaction !== 'off' && (request.kind === 'routine' || request.kind === 'cut');
 }
 
 function isAlmostFull({ members }: ClusterState): boolean {

@@ -15,7 +15,7 @@ function openLog(): { readonly log: NoticeLog; readonly advance: (ms: number) =>
   return { log: new NoticeLog({ clock, logger: silentLogger }), advance: (ms) => void (nowMs += ms) };
 }
 
-test('a quota warning outlasts a trim that does not repeat it, and ends with a full round', () => {
+test('a quota warning outlasts a cut that does not repeat it, and ends with a full round', () => {
   const { log } = openLog();
   log.report({ quotaWarnings: [FLOOD] });
   log.report({ quotaWarnings: [] });

@@ -23,7 +23,7 @@ export class NoticeLog {
     this.#context = context;
   }
 
-  /** A trim sees only the growth of a few seconds, so it ends no warning. */
+  /** A cut sees only the growth of a few seconds, so it ends no warning. */
   report({ notices = [], quotaWarnings = [] }: Reported): void {
     const { clock, logger } = this.#context;
     const atMs = clock.monotonicMs();

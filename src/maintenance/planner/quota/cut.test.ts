@@ -7,14 +7,14 @@ import { GrowthTracker } from './growth.ts';
 import { noticesOf } from './notices.ts';
 
 const STREAMING = { gauges: { ...memberState('m1').gauges!, snapshotStreams: 1 } };
-const CUT = { atMs: NOW_MS - HOUR_MS, revision: 100n, step: 0, headRevision: 200n, earlyMs: NOW_MS - HOUR_MS };
+const CUT = { atMs: NOW_MS - HOUR_MS, revision: 100n, step: 0, headRevision: 200n, isEarly: true, earlyMs: NOW_MS - HOUR_MS };
 
 /** The quota is 1000 MiB, and the history is that of revisions 100 to 1000. */
 function using(mib: number, changes: Partial<ClusterState> = {}, each: (number: number) => Partial<MemberState> = () => ({})) {
   const sizes = { dbSize: mib * MIB, dbSizeInUse: mib * MIB, quota: { bytes: 1000 * MIB, source: 'status' } } as const;
   return clusterOf(3, { revision: 1000n, compactRevision: 100n, ...changes, each: (number) => ({ ...sizes, ...each(number) }) });
 }
-const next = (state: ClusterState, policy = POLICY) => actionText(plan(state, policy, { kind: 'trim', since: NOW_MS }));
+const next = (state: ClusterState, policy = POLICY) => actionText(plan(state, policy, { kind: 'cut', since: NOW_MS }));
 const live = (mib: number) => ({ keys: 100, bytes: mib * MIB, whole: true });
 
 describe('near the quota', () => {
@@ -162,7 +162,7 @@ describe('near the quota', () => {
   });
 
   test('the space of history that had expired anyway is given back', () => {
-    const past = { ...EMPTY_PAST, cut: { ...CUT, earlyMs: undefined } };
+    const past = { ...EMPTY_PAST, cut: { ...CUT, isEarly: false, earlyMs: undefined } };
     const state = using(700, { past }, () => ({ dbSize: 900 * MIB }));
     expect(actionText(plan(state, POLICY, ROUTINE))).toBe('defrag 2a');
   });

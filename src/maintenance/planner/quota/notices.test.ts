@@ -32,7 +32,13 @@ test("a cut names its writer, and is shown for an hour although the API server's
   const state = { ...usingMib(900), kubernetes: true, revision: 900n, compactRevision: 500n };
   const warningsAfter = (ms: number) => {
     const atMs = state.nowMs - ms;
-    const cut = { atMs, earlyMs: atMs, revision: 400n, writer: { writer: 'operator', place: 'ConfigMap in shop' } } as PastCut;
+    const cut = {
+      atMs,
+      isEarly: true,
+      earlyMs: atMs,
+      revision: 400n,
+      writer: { writer: 'operator', place: 'ConfigMap in shop' },
+    } as PastCut;
     return quotaWarningsOf({ ...state, past: { ...state.past, cut } }, POLICY);
   };
   const measured = 'the history does not fit the quota, so it was last cut 7m ago; the top writer is operator (ConfigMap in shop)';

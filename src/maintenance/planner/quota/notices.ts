@@ -19,7 +19,7 @@ const MOSTLY_LIVE_SHARE = 0.9;
 const MAX_TIME_LEFT_MS = 30 * 24 * 3_600_000;
 
 export function noticesOf(before: ClusterState, after: ClusterState, policy: Policy): Notice[] {
-  const view = viewOf(after, policy, { kind: 'trim', since: before.nowMs });
+  const view = viewOf(after, policy, { kind: 'cut', since: before.nowMs });
   const danger = noticeOf(liveDataGrows(after)) ?? historyIsKept(view) ?? runsTooRarely(before);
   const notices = [takeover(before, view), firstCut(before, view), danger ?? nearQuota(view)];
   return notices.filter((notice) => notice !== undefined);

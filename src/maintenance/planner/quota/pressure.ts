@@ -110,8 +110,7 @@ export function isLimitedByQuota({ past: { cut }, compactRevision = 0n }: Pick<C
 
 /** Whether that compaction removed history that its owner wanted, which will therefore grow back into the free pages. */
 export function isCutShort(state: Pick<ClusterState, 'past' | 'compactRevision'>): boolean {
-  const { cut } = state.past;
-  return isLimitedByQuota(state) && cut?.earlyMs === cut?.atMs;
+  return isLimitedByQuota(state) && state.past.cut?.isEarly === true;
 }
 
 function expectedBytesOf(growth: Growth | undefined, atMostMs = Infinity): number {

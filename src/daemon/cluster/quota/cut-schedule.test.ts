@@ -4,22 +4,22 @@ import { NOW_MS, roundOf } from '../../../../test/support/maintenance/plans.ts';
 import { WardenError } from '../../../errors.ts';
 import type { MemberStatus } from '../../../etcd/types.ts';
 import type { Observation } from '../observer.ts';
-import { QuotaGuard } from './guard.ts';
+import { CutSchedule } from './cut-schedule.ts';
 import { NoticeLog } from './notice-log.ts';
 
-function guarding(percent: number, { enabled = true, disagree = false } = {}) {
+function scheduling(percent: number, { enabled = true, disagree = false } = {}) {
   const fake = fakeContext(NOW_MS);
   const status = { clusterId: 1n, leader: 1n, alarms: [] as unknown[], dbSize: percent, dbSizeInUse: percent, revision: 1n };
   const calls = { size: 0, cluster: 0 };
   const observe = () => {
     const members = [{ status: { ...status }, quota: { bytes: 100, source: 'status' } }];
-    guard.onObservation({ view: { clusterId: 1n }, members, alarms: status.alarms } as unknown as Observation);
+    schedule.onObservation({ view: { clusterId: 1n }, members, alarms: status.alarms } as unknown as Observation);
   };
   const readSize = async () => {
     calls.size += 1;
     return { ...status } as unknown as MemberStatus;
   };
-  const guard: QuotaGuard = new QuotaGuard(clusterConfig({ maintenance: maintenanceConfig({ enabled }) }), {
+  const schedule: CutSchedule = new CutSchedule(clusterConfig({ maintenance: maintenanceConfig({ enabled }) }), {
     ...fake.context,
     probe: async () => {
       calls.cluster += 1;
@@ -33,7 +33,7 @@ function guarding(percent: number, { enabled = true, disagree = false } = {}) {
   /** Returns the time until the next tick. */
   const tick = async () => {
     await settle();
-    const nextMs = guard.tick(fake.clock.now());
+    const nextMs = schedule.tick(fake.clock.now());
     await settle();
     return nextMs - fake.clock.now();
   };
@@ -52,20 +52,20 @@ test.each([
   [40, 6],
   [75, 20],
 ])('at %i % of the quota, the size is read %i times in 40 s, without probing the cluster', async (percent, size) => {
-  const { pass, calls } = guarding(percent);
+  const { pass, calls } = scheduling(percent);
   await pass(40);
   expect(calls).toEqual({ size, cluster: 0 });
 });
 
 test('an alarm in the status leads to one probe of the cluster', async () => {
-  const { pass, calls, status } = guarding(75);
+  const { pass, calls, status } = scheduling(75);
   status.alarms = [{ type: 'NOSPACE' }];
   await pass(10);
   expect(calls).toEqual({ size: 1, cluster: 1 });
 });
 
 test('a file that grows near its quota leads to a probe of the cluster, even if little is in use', async () => {
-  const { pass, calls, status } = guarding(60);
+  const { pass, calls, status } = scheduling(60);
   status.dbSize = 70;
   await pass(10);
   expect(calls.cluster).toBe(0);
@@ -74,8 +74,8 @@ test('a file that grows near its quota leads to a probe of the cluster, even if 
   expect(calls.cluster).toBe(1);
 });
 
-test('a failed trim is retried within seconds, and one that could free nothing is not repeated', async () => {
-  const { tick, pass, jobs } = guarding(90);
+test('a failed cut is retried within seconds, and one that could free nothing is not repeated', async () => {
+  const { tick, pass, jobs } = scheduling(90);
   await tick();
   jobs.started[0]!.reject(new WardenError('timeout', 'no response'));
   expect(await tick()).toBe(1_000);
@@ -85,8 +85,8 @@ test('a failed trim is retried within seconds, and one that could free nothing i
   expect(jobs.started).toHaveLength(2);
 });
 
-test('further growth ends the backoff after failed trims', async () => {
-  const { tick, pass, jobs, status } = guarding(85);
+test('further growth ends the backoff after failed cuts', async () => {
+  const { tick, pass, jobs, status } = scheduling(85);
   for (const [index, seconds] of [1, 2, 4, 8, 0].entries()) {
     await tick();
     jobs.started[index]!.reject(new WardenError('timeout', 'no response'));
@@ -98,10 +98,10 @@ test('further growth ends the backoff after failed trims', async () => {
   expect(jobs.started).toHaveLength(6);
 });
 
-test('nothing is trimmed by a standby, without maintenance, or while members disagree', async () => {
-  const standby = guarding(90);
+test('nothing is cut by a standby, without maintenance, or while members disagree', async () => {
+  const standby = scheduling(90);
   standby.lead({ role: 'standby', leader: 'another' });
-  for (const { tick, jobs } of [standby, guarding(90, { enabled: false }), guarding(90, { disagree: true })]) {
+  for (const { tick, jobs } of [standby, scheduling(90, { enabled: false }), scheduling(90, { disagree: true })]) {
     await tick();
     expect(jobs.started).toEqual([]);
   }

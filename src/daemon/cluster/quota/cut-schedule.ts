@@ -1,6 +1,6 @@
 /**
  * Keeps history from filling the quota between the scheduled rounds. The less room a member has left, the more often it
- * is probed. Its `trim` jobs wait neither for other jobs nor for the cluster lock, because they pause no member.
+ * is probed. Its cuts wait neither for other jobs nor for the cluster lock, because they pause no member.
  */
 import type { ClusterConfig } from '../../../config/types.ts';
 import { asError, WardenError } from '../../../errors.ts';
@@ -20,7 +20,7 @@ import { type OpenStatusClient, SizeProbe } from './size-probe.ts';
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 60_000;
 
-export interface GuardContext extends ClusterContext {
+export interface CutContext extends ClusterContext {
   /** Probes the members, which leads to `onObservation`. Never rejects. */
   readonly probe: (sample: boolean) => Promise<void>;
   /** Whether a proof found different data. A job that cannot read the stores in time would not know. */
@@ -30,13 +30,13 @@ export interface GuardContext extends ClusterContext {
   readonly openStatusClient?: OpenStatusClient | undefined;
 }
 
-export class QuotaGuard {
-  readonly #context: GuardContext;
+export class CutSchedule {
+  readonly #context: CutContext;
   #config: ClusterConfig;
   #tracker = new GrowthTracker();
   #clusterId: bigint | undefined;
   readonly #sizeProbe: SizeProbe | undefined;
-  /** The fullest member. Undefined if there is nothing to guard. */
+  /** The fullest member. Undefined if there is nothing to watch. */
   #watched: MemberWithQuota | undefined;
   #watching: Promise<void> | undefined;
   /** Ends the pause between two size probes early. */
@@ -47,7 +47,7 @@ export class QuotaGuard {
   #failures = 0;
   #round: Promise<void> | undefined;
 
-  constructor(config: ClusterConfig, context: GuardContext) {
+  constructor(config: ClusterConfig, context: CutContext) {
     this.#config = config;
     this.#context = context;
     this.#sizeProbe = context.openStatusClient && new SizeProbe(context.openStatusClient);
@@ -94,7 +94,7 @@ export class QuotaGuard {
   async runIfDue(): Promise<void> {
     const { logger, probe, stopping, wake } = this.#context;
     if (!this.#mayAct || this.#round !== undefined || !this.#tracker.isRoundDue) return;
-    this.#round = this.#runRound().catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a trim job'));
+    this.#round = this.#runRound().catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a cut'));
     await this.#round;
     this.#round = undefined;
     if (stopping.aborted) return;
@@ -158,7 +158,7 @@ export class QuotaGuard {
   async #runRound(): Promise<void> {
     const { queue, leadership, stopping } = this.#context;
     const elected = leadership()?.role === 'leader';
-    const request = { cluster: this.#config.name, work: { kind: 'trim' }, elected, growth: this.#tracker.growth } as const;
+    const request = { cluster: this.#config.name, work: { kind: 'cut' }, elected, growth: this.#tracker.growth } as const;
     this.#tracker.markPlanned();
     this.#retryMs = Infinity;
     const round = await queue.submit({ kind: 'trim', request }).done;
