@@ -46,16 +46,17 @@ describe('config print', () => {
     const lines = text.split('\n').map((line) => line.replaceAll(/ {2,}# /g, '  # ').replaceAll(directory, ''));
     for (const line of [
       '# /config.yaml',
-      'stateDir: /var/lib/etcd-warden  # default',
+      'detectEtcd: true  # default',
+      '# stateDir:  # unset (/var/lib/etcd-warden)',
       '  level: debug  # environment ETCD_WARDEN_LOG_LEVEL',
       '  format: json  # --log-format',
       '    endpoints: [https://10.0.0.1:2379]  # /config.yaml:4:16',
       '    password: "********"  # /config.yaml:6:15',
       '      schedule: 30 */6 * * *  # /config.yaml:7:24',
       '      maxRate: 100MiB  # /config.yaml:7:49',
-      '      maxAge: 12h15m  # default',
+      '  # maxAge:  # unset (12h15m)',
       // If set explicitly, this default would bind the daemon under NOSPACE.
-      '  # settle: 30s  # default',
+      '  # settle:  # unset (30s)',
       '      keepWithin: 1d12h  # /config.yaml:8:29',
       '    accessKeyId: env:KEY_ID  # /config.yaml:14:18',
       '    secretAccessKeyFile: /key  # /config.yaml:15:26',

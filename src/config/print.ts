@@ -31,10 +31,7 @@ export function printedConfig(loaded: LoadedConfig): PrintedConfig {
 /** Returns YAML with the origin of each value. Loading this YAML gives the same configuration, except for masked secrets. */
 export function printConfig(loaded: LoadedConfig): string {
   const printed = printedConfig(loaded);
-  // If set explicitly, these defaults could not be overridden, so they are printed as comments.
-  const commentedOut = new Set(
-    loaded.entries.filter(({ option, origin }) => option.givesWay && origin.kind === 'default').map(({ path }) => path),
-  );
+  const unset = new Set(loaded.entries.filter(isShownAsUnset).map(({ path }) => path));
   const head = printed.file === null ? '# no configuration file' : `# ${printed.file}`;
   const lines: { text: string; origin?: string }[] = [];
   write(printed.values, '', 0);
@@ -49,11 +46,18 @@ export function printConfig(loaded: LoadedConfig): string {
       if (origin === undefined) {
         lines.push({ text: `${indent}${key}:` });
         write(value as Record<string, unknown>, `${path}.`, depth + 1);
+      } else if (unset.has(path)) {
+        lines.push({ text: `${indent}# ${key}:`, origin: `unset (${scalar(value)})` });
       } else {
-        lines.push({ text: `${indent}${commentedOut.has(path) ? '# ' : ''}${key}: ${scalar(value)}`, origin });
+        lines.push({ text: `${indent}${key}: ${scalar(value)}`, origin });
       }
     }
   }
+}
+
+/** A copy of these defaults would change behaviour. A computed one would stop following the options that it derives from. */
+function isShownAsUnset({ option, origin }: Entry): boolean {
+  return origin.kind === 'default' && (option.meansMoreIfSet === true || option.filled === true);
 }
 
 function printedValue(entry: Entry): unknown {

@@ -1,6 +1,6 @@
 /** Generates docs/configuration.md, which `config docs` also prints. */
 import { placeholder } from './flags.ts';
-import { envName, flagName, type Option } from './option.ts';
+import { describeDefault, envName, flagName, type Option } from './option.ts';
 import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
 import { STORE_TYPES } from './store.ts';
 import { OPTIONS } from './table.ts';
@@ -23,6 +23,8 @@ etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/et
     etcd-warden list --from s3://etcd-backups/production
 
 Flags override environment variables, environment variables override the file, and the file overrides defaults. The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
+
+With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
 
 With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags. \`backup --config FILE\` also accepts \`--endpoints\`, to back up old members that return after a recovery.
 
@@ -123,9 +125,8 @@ function section(title: string, options: readonly Option[]): string {
 }
 
 function row(option: Option): string {
-  const fallback = option.computed ?? (option.required === true ? 'required' : defaultText(option));
   const example = option.example === undefined ? '' : ` Example: \`${option.example}\``;
-  return `| \`${option.path}\` | ${valueText(option)} | ${fallback} | ${flagText(option)} | ${option.doc}${example} |`;
+  return `| \`${option.path}\` | ${valueText(option)} | ${describeDefault(option)} | ${flagText(option)} | ${option.doc}${example} |`;
 }
 
 function valueText(option: Option): string {
@@ -134,10 +135,6 @@ function valueText(option: Option): string {
   const { min, max } = option;
   const bounds = min !== undefined && max !== undefined ? `, ${min} to ${max}` : max === undefined ? '' : `, at most ${max}`;
   return placeholder(option) + bounds;
-}
-
-function defaultText({ default: value }: Option): string {
-  return value === undefined || value === '' || Array.isArray(value) ? '' : `\`${String(value)}\``;
 }
 
 function flagText(option: Option): string {

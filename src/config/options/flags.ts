@@ -102,7 +102,8 @@ function description(option: Option, others: readonly Option[]): string {
   const hasPlainDefault = option.default !== undefined && option.format !== 'boolean' && !isList(option);
   const fallback = option.computed ?? (hasPlainDefault ? String(option.default) : '');
   const doc = uncapitalized((option.help ?? option.doc).replace(/\.$/, ''));
-  const text = fallback === '' || doc.includes('(default: ') ? doc : `${doc} (default: ${fallback})`;
+  const label = hasPlainDefault && option.meansMoreIfSet === true ? 'if unset' : 'default';
+  const text = fallback === '' || doc.includes('(default: ') ? doc : `${doc} (${label}: ${fallback})`;
   return text.replaceAll(/`([^`]+)`/g, (_, key: string) => {
     const named = others.find(({ path, format }) => format !== 'secret' && (path === key || path === `${key}File`));
     return named?.flag === undefined ? key : spelling(named.flag, named).split(' ')[0]!;

@@ -74,10 +74,10 @@ export interface Option {
   /** Loading always computes a default, so the value is never undefined. */
   readonly filled?: true;
   /**
-   * etcd-warden may override this default, for example under NOSPACE, but not a value that the user has set.
-   * `config print` must therefore not print it as a set value.
+   * Setting the option to its default differs from leaving it out. For example, NOSPACE recovery overrides a default,
+   * but not a value that the user has set. The references and `config print` show such a default as unset.
    */
-  readonly givesWay?: true;
+  readonly meansMoreIfSet?: true;
   readonly choices?: readonly string[];
   /** Inclusive bounds, as a user would write them. */
   readonly min?: string;
@@ -103,6 +103,15 @@ export interface Option {
   readonly credential?: string;
   /** The part of the configuration that needs the secret. Default: that of its section. */
   readonly use?: Use;
+}
+
+/** Describes the default for a reference table, in Markdown. A default that users must not copy is shown as unset. */
+export function describeDefault({ default: value, computed, required, meansMoreIfSet }: Option): string {
+  if (computed !== undefined) return computed;
+  if (required === true) return 'required';
+  if (value === undefined || value === '' || Array.isArray(value)) return '';
+  const code = `\`${String(value)}\``;
+  return meansMoreIfSet === true ? `unset (${code})` : code;
 }
 
 export function envName(option: Option): string | undefined {

@@ -93,7 +93,7 @@ export const S3_STORE_OPTIONS = [
     path: 'pathStyle',
     format: 'boolean',
     filled: true,
-    givesWay: true,
+    meansMoreIfSet: true,
     computed: '`addressing_style` of the AWS profile, or `true` with an `endpoint` or a dot in the bucket name, else `false`',
     doc: 'Use path-style addressing: put the bucket name in the path instead of the host name. If the service rejects one style, etcd-warden tries the other.',
     flag: 's3-path-style',
