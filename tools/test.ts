@@ -1,6 +1,7 @@
 /**
  * Runs the checks of a suite in sequence, continues after failures, and prints a summary. Arguments select checks and
- * their order (`npm test -- lint types`).
+ * their order (`npm test -- lint types`). `--shard=1/4` runs a quarter of the test files of each check.
+ * `--fail-on-flaky` also fails the run for a test that passes only on retry.
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -37,7 +38,14 @@ interface Report {
   testResults: { name: string; status: string; assertionResults: { fullName: string; status: string }[] }[];
 }
 
-const { values, positionals: wanted } = parseArgs({ allowPositionals: true, options: { slow: { type: 'boolean', default: false } } });
+const { values, positionals: wanted } = parseArgs({
+  allowPositionals: true,
+  options: {
+    slow: { type: 'boolean', default: false },
+    shard: { type: 'string' },
+    'fail-on-flaky': { type: 'boolean', default: false },
+  },
+});
 const suite = selectSuite();
 const checks = checksOf(suite, { hasSupportChanged: supportChanged(ROOT) });
 const unknown = wanted.filter((name) => !checks.some((check) => check.name === name));
@@ -62,14 +70,17 @@ function selectSuite(): Suite {
 async function runCheck(check: Check): Promise<Outcome> {
   console.log(`\n== ${check.name}`);
   const started = Date.now();
-  const first = await runOnce(check, check.name, check.files);
+  // A retry names its files, so it must not be sharded again.
+  const shard = check.vitest === true && values.shard !== undefined ? [`--shard=${values.shard}`] : [];
+  const first = await runOnce(check, check.name, [...shard, ...(check.files ?? [])]);
   const failures = [...failedTests(first.report), ...failedFiles(first.report)];
   const flaky = check.retry === true && (await passesInIsolation(check, first)) ? failures : [];
+  const isForgiven = flaky.length > 0 && !values['fail-on-flaky'];
   return {
     name: check.name,
     seconds: (Date.now() - started) / 1000,
-    passed: first.passed + flaky.length,
-    failed: flaky.length > 0 ? 0 : first.failed,
+    passed: first.passed + (isForgiven ? flaky.length : 0),
+    failed: isForgiven ? 0 : first.failed,
     failures: flaky.length > 0 ? [] : failures,
     flaky,
   };

@@ -16,8 +16,11 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   release:
-    needs: ci
+    needs: [ci, nightly]
     permissions:
       contents: write
       packages: write

@@ -33,7 +33,7 @@ function runStep(name: string, variables: Readonly<Record<string, string>>): Pro
 
 test('nothing is published before CI has passed on the tag', () => {
   const ci = './.github/workflows/ci.yml';
-  expect(jobs).toMatchObject({ ci: { uses: ci }, release: { needs: 'ci' } });
+  expect(jobs).toMatchObject({ ci: { uses: ci }, release: { needs: expect.arrayContaining(['ci']) } });
   expect(parse(readFileSync(join(ROOT, ci), 'utf8')).on).toHaveProperty('workflow_call');
 });
 

@@ -1,0 +1,52 @@
+# Runs `npm run test:all` in parts, because one job would take over four hours. A flaky test fails its part.
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    name: ${{ matrix.part }}
+    strategy:
+      # One run should show every failure.
+      fail-fast: false
+      matrix:
+        part:
+          - lint format unused types unit core
+          - integration --shard=1/4
+          - integration --shard=2/4
+          - integration --shard=3/4
+          - integration --shard=4/4
+          - stores
+          - nodes --shard=1/4
+          - nodes --shard=2/4
+          - nodes --shard=3/4
+          - nodes --shard=4/4
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      # ci.yml explains the container and the checkout.
+      image: node:24-bookworm
+      options: --privileged --init --tmpfs /dev/shm:rw,exec,size=6g
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let root use the checkout of the runner's user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+          cache-dependency-path: tools/go/*/go.sum
+      # Setup takes MinIO, Garage and buildah from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: npm run test:all -- --fail-on-flaky ${{ matrix.part }}
