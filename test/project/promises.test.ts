@@ -31,6 +31,7 @@ test.each([
     '`etcd_warden_leader` | gauge | `name`',
     'metric etcd_warden_leader{cluster} gauge',
   ],
+  ['deploy/helm/etcd-warden/templates/_rules.tpl', 'EtcdWardenJobFails', 'EtcdWardenJobFailed', 'alert EtcdWardenJobFails'],
   ['docs/json.md', '`tokenFrom`: ', '`tokenFrom`: absent, ', 'json restore --plan: tokenFrom is always present'],
 ])('a change in %s from %s to %s is noticed', (changed, from, to, line) => {
   expect(broken(listPromises((path) => (path === changed ? read(path).replaceAll(from, to) : read(path))))).toContain(line);

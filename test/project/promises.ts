@@ -17,7 +17,8 @@ export function listPromises(read: (path: string) => string): string[] {
       ),
       ...Array.from(read('docs/findings.md').matchAll(/^### (\S+)$/gm), ([, code]) => `finding ${code}`),
       ...metrics(read('docs/metrics.md')),
-      ...Array.from(read('deploy/prometheus/etcd-warden.rules.yaml').matchAll(/- alert: (\w+)/g), ([, name]) => `alert ${name}`),
+      ...alerts(read('deploy/prometheus/etcd-warden.rules.yaml')),
+      ...alerts(read(`${chart}/templates/_rules.tpl`)),
       ...json(read('docs/json.md')),
       ...api(read('docs/api.md')),
       ...pathsOf(parse(read(`${chart}/values.yaml`)), '').map((path) => `chart value ${path}`),
@@ -48,6 +49,10 @@ function options(page: string): string[] {
 /** A new label changes the identity of a series, so the labels are recorded together. */
 function metrics(page: string): string[] {
   return rowsOf(page).map(([name, type, labels]) => `metric ${codeIn(name)[0]}{${codeIn(labels).toSorted().join(',')}} ${type}`);
+}
+
+function alerts(rules: string): string[] {
+  return Array.from(rules.matchAll(/- alert: (\w+)/g), ([, name]) => `alert ${name}`);
 }
 
 /** A field that was always present must not become optional either. */
