@@ -39,7 +39,7 @@ describe('keeping free pages never leads to NOSPACE', () => {
     ['has reached the quota', single(100, 70, 5, obstacles)],
     ['has no room for one large write', single(99.95, 70, 5, obstacles)],
     ['has no room for one large write, and has more than quotaShare in use', single(99.95, 85, 80, obstacles)],
-    ['reaches the quota within a minute', single(90, 70, 5, { ...obstacles, fileBytesPerSecond: 4 * MIB })],
+    ['reaches the quota within a minute', single(90, 60, 5, { ...obstacles, fileBytesPerSecond: 4 * MIB })],
   ])('a file that %s is defragmented, despite the cooldown and a long pause', (_, state) => {
     expect(actionOf(state)).toBe(DEFRAG);
   });
@@ -92,6 +92,12 @@ describe('keeping free pages never leads to NOSPACE', () => {
       { seed: 20_261_230, numRuns: 15 },
     );
   });
+});
+
+test('a file that is a little ahead of the bytes in use is left to the cuts, until seconds are left', () => {
+  const growing = { kubernetes: true, fileBytesPerSecond: ofQuota(0.55) };
+  expect(actionOf(single(84, 66, 5, growing))).toBeUndefined();
+  expect(actionOf(single(96, 78, 5, growing))).toBe(DEFRAG);
 });
 
 test('for random files of one or two voters, no pause violates an invariant', () => {

@@ -3,6 +3,7 @@
  * the whole cluster, and etcd writes to free pages before it grows the file.
  */
 import { storedBytesOf } from './live-data.ts';
+import { MAX_UNUSABLE_SHARE } from './quota/growth.ts';
 import { isCutShort } from './quota/pressure.ts';
 import { ALMOST_FULL, freeBytes, isAboutToRaiseNoSpace, isNearQuota, quotaShareOf, sizesOf, type Sizes } from './thresholds.ts';
 import type { ClusterState, MemberState, Policy } from './types.ts';
@@ -14,6 +15,8 @@ export const MAX_KEPT_FILE_SHARE = 0.99;
 const MAX_REQUEST_BYTES = 1.5 * 1024 * 1024;
 /** The time for the daemon's next probe, the start of a job, and a cut before the defragmentation. */
 const REACTION_SECONDS = 60;
+/** If a cut should stop the growth, the defragmentation waits for it until this is all the time that is left. */
+const LAST_RESORT_SECONDS = 10;
 /** A deep cut leaves little history. Its writer gets this long to show that it continues. */
 const RECENT_CUT_MS = 10 * 60_000;
 /** Between two periodic compactions, as by the API server or etcd, the history doubles. This leaves a margin. */
@@ -80,7 +83,9 @@ export function isOutOfRoom(
   const marginBytes = (1 - ALMOST_FULL) * sizes.quotaBytes;
   const largeWriteBytes = Math.min(MAX_REQUEST_BYTES, marginBytes);
   const gainsRoom = freeBytes(sizes) >= Math.max(roomBytes, marginBytes);
-  return gainsRoom && roomBytes < largeWriteBytes + fileBytesPerSecond * REACTION_SECONDS;
+  const isLeftToCuts = freeBytes(sizes) <= MAX_UNUSABLE_SHARE * sizes.quotaBytes;
+  const seconds = isLeftToCuts ? LAST_RESORT_SECONDS : REACTION_SECONDS;
+  return gainsRoom && roomBytes < largeWriteBytes + fileBytesPerSecond * seconds;
 }
 
 function roomOf({ dbSize, quotaBytes = Infinity }: Sizes): number {

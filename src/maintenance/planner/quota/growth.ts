@@ -25,7 +25,7 @@ const RATE_HALF_LIFE_MS = 60_000;
 /** However fast a burst is, the daemon reserves at most this share of the quota for it. */
 const MAX_RESERVED_SHARE = 0.5;
 /** Free pages that were too scattered for one writer may suit the next, so no more than this share is written off. */
-const MAX_UNUSABLE_SHARE = 0.25;
+export const MAX_UNUSABLE_SHARE = 0.25;
 /** If a round has left a member under pressure, the next one is due when this share of the remaining room is gone. */
 const REPLAN_ROOM_SHARE = 0.1;
 /** Below this share of the quota, earlier growth is forgotten. */
