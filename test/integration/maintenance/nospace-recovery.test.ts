@@ -78,7 +78,7 @@ describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
   });
 });
 
-test('one command recovers a cluster whose keys were all deleted in the latest revision, and names the bugs of 3.4', async () => {
+test('one command recovers a cluster whose keys were all deleted in the latest revision, without a digression on the bugs of 3.4', async () => {
   await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await cluster.exhaustQuota();
   await cluster.etcdctl(['del', '', '--prefix']);
@@ -86,7 +86,7 @@ test('one command recovers a cluster whose keys were all deleted in the latest r
   const result = await runConfirmed(cluster, ['defrag', '--all']);
   const output = result.stdout + result.stderr;
   expect(result.code, output).toBe(0);
-  expect(output.replaceAll(/\s+/g, ' ')).toMatch(/#17780.*#19179|#19179.*#17780/);
+  expect(output).not.toMatch(/#17780|#19179/);
   expectSafeDefrags(watching);
   await expectRecovered(cluster, output);
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.1 * QUOTA);
