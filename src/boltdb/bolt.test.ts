@@ -221,7 +221,7 @@ describe('meta pages', () => {
     const { bytes } = boltFile(three);
     await expect(openBolt(inMemory(bytes.subarray(0, -1)))).rejects.toMatchObject({
       code: 'bolt-damaged',
-      message: expect.stringContaining('the end') as string,
+      message: `the database file is incomplete: it has only ${bytes.length - 1} of ${bytes.length} bytes`,
     });
   });
 });

@@ -3,7 +3,7 @@
  * WardenError `bolt-damaged` for a damaged page. Only `check` detects pages that are used twice or not at all.
  */
 import { BUCKET_HEADER_LENGTH, type BucketName, bucketTree, displayName, rootTree } from './bucket-header.ts';
-import { damaged } from './errors.ts';
+import { damaged, incomplete } from './errors.ts';
 import { type Meta, type Metas, readMetas } from './meta.ts';
 import type { Entry } from './page.ts';
 import type { RandomAccess } from './random-access.ts';
@@ -40,13 +40,15 @@ export interface Bucket extends BucketParent {
   get(key: Buffer, signal?: AbortSignal): Promise<Buffer | undefined>;
 }
 
-/** @throws WardenError `not-bolt` for other files, `bolt-damaged` for a file that is too short */
-export async function openBolt(file: RandomAccess, signal?: AbortSignal): Promise<Bolt> {
+/**
+ * @param name the path of the file, for messages
+ * @throws WardenError `not-bolt` for other files, `bolt-damaged` for a file that is too short
+ */
+export async function openBolt(file: RandomAccess, signal?: AbortSignal, name?: string): Promise<Bolt> {
   const metas = await readMetas(file, signal);
   const meta = metas.current;
   const length = Number(meta.highWater) * meta.pageSize;
-  if (length > file.size)
-    throw damaged('the end', `it has ${meta.highWater} pages of ${meta.pageSize} bytes, but the file has ${file.size} bytes`);
+  if (length > file.size) throw incomplete(file.size, length, name);
   return { file, meta, metas, length, ...parentOf(rootTree(file, meta)) };
 }
 

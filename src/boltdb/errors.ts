@@ -1,4 +1,5 @@
 import { WardenError } from '../errors.ts';
+import { formatBytes } from '../util/units.ts';
 
 export function notBolt(message: string): WardenError {
   return new WardenError('not-bolt', message, {
@@ -25,10 +26,11 @@ export interface Finding {
 export class Damage extends WardenError {
   readonly finding: Finding;
 
-  constructor(location: PageLocation | string, reason: string) {
+  /** @param text replaces the default message and hint */
+  constructor(location: PageLocation | string, reason: string, text?: { readonly message: string; readonly hint: string }) {
     const where = typeof location === 'string' ? location : describeLocation(location);
-    super('bolt-damaged', `${where} of the database is damaged: ${reason}`, {
-      hint: 'use another backup; `bbolt check FILE` lists all problems in this one',
+    super('bolt-damaged', text?.message ?? `${where} of the database is damaged: ${reason}`, {
+      hint: text?.hint ?? 'use another backup; `bbolt check FILE` lists all problems in this one',
     });
     const { id, path = [] }: PageLocation = typeof location === 'string' ? {} : location;
     this.finding = { page: id, bucket: path, reason };
@@ -38,6 +40,24 @@ export class Damage extends WardenError {
 /** @param location a string for locations that are not pages, e.g. `the end` */
 export function damaged(location: PageLocation | string, reason: string): Damage {
   return new Damage(location, reason);
+}
+
+/**
+ * The file is shorter than its database. The hint does not mention `bbolt check`, which panics on such a file.
+ * @param name the path of the file, if it is known
+ */
+export function incomplete(fileBytes: number, databaseBytes: number, name?: string): Damage {
+  const [actual, expected] = [formatBytes(fileBytes), formatBytes(databaseBytes)];
+  const sizes = actual === expected ? `${fileBytes} of ${databaseBytes} bytes` : `${actual} of ${expected}`;
+  return new Damage('the end', `the file has ${fileBytes} bytes, but its database has ${databaseBytes}`, {
+    message: `${name ?? 'the database file'} is incomplete: it has only ${sizes}${unfinishedNote(name)}`,
+    hint: 'the rest cannot be recovered from this file. If it is a copy, copy it again; otherwise use another backup, or take a new one',
+  });
+}
+
+/** etcdctl writes a snapshot to FILE.part, and renames it when it is complete. @returns the end of a message, or '' */
+export function unfinishedNote(name: string | undefined): string {
+  return name?.toLowerCase().endsWith('.part') === true ? '; the suffix .part marks an unfinished snapshot' : '';
 }
 
 /** @returns e.g. `page 12 (bucket key)` */

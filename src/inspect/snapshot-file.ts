@@ -8,7 +8,8 @@ import { checkedAccess, withFile } from '../archive/file-access.ts';
 import { gunzip, isGzip } from '../archive/gzip.ts';
 import { openPath, type OpenArchive } from '../archive/open.ts';
 import { isZip, readZip, unzip } from '../archive/zip.ts';
-import { readMetas } from '../boltdb/meta.ts';
+import { openBolt } from '../boltdb/bolt.ts';
+import { unfinishedNote } from '../boltdb/errors.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { usageError, WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
@@ -30,7 +31,7 @@ const DATABASE = 'member/snap/db';
 /** Enough to recognize every kind of file, and to read the title of an error page. */
 const START_LENGTH = 4096;
 
-/** @throws WardenError `nothing-found`, `usage`, `not-bolt`, `key-missing`, `verification-failed`, `disk-failed`, `disk-full` */
+/** @throws WardenError `nothing-found`, `usage`, `not-bolt`, `bolt-damaged`, `key-missing`, `verification-failed`, `disk-failed`, `disk-full` */
 export async function openSnapshotFile(path: string, options: FileOptions): Promise<OpenedSnapshot> {
   await requireFile(path);
   const file = await withoutGzip(await openAnyFile(path, options), path, options);
@@ -82,7 +83,7 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
     return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
   }
   const kind = isGzip(start) ? undefined : foreignKind(path, start);
-  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
+  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot${unfinishedNote(path)}`, { hint: kind.hint });
   try {
     return await openPath(path, options);
   } catch (error) {
@@ -118,7 +119,7 @@ function readFileStart(path: string): Promise<Buffer> {
   return withFile(path, (file) => file.read(0, Math.min(START_LENGTH, file.size)));
 }
 
-/** Checks that the decoded content is a database. Errors name the compressed or encrypted file that contains it. */
+/** Checks that the decoded content is a complete database. Errors name the compressed or encrypted file that contains it. */
 async function requireDatabase(file: OpenArchive, path: string, signal: AbortSignal): Promise<void> {
   const kind = foreignKind('', await file.read(0, Math.min(START_LENGTH, file.size), signal));
   if (kind !== undefined) {
@@ -126,10 +127,10 @@ async function requireDatabase(file: OpenArchive, path: string, signal: AbortSig
     throw new WardenError('not-bolt', `${path} contains ${content}, not an etcd 3 snapshot`, { hint: kind.hint });
   }
   try {
-    await readMetas(file, signal);
+    await openBolt(file, signal, path);
   } catch (error) {
     if (!(error instanceof WardenError && error.code === 'not-bolt')) throw error;
-    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}`, { hint: error.hint, cause: error });
+    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}${unfinishedNote(path)}`, { hint: error.hint, cause: error });
   }
 }
 

@@ -4,6 +4,7 @@ import { readBlocks } from '../archive/file-access.ts';
 import { TRAILER_LENGTH } from '../archive/snapshot-receiver.ts';
 import { createSweeper } from '../archive/free-memory.ts';
 import { openBolt } from '../boltdb/bolt.ts';
+import { unfinishedNote } from '../boltdb/errors.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { JobContext } from '../context.ts';
@@ -95,7 +96,7 @@ export function hasTrailer(size: number, length: number, name: string): boolean 
   if (size % MIN_PAGE_BYTES === 0) return false;
   throw new WardenError(
     'snapshot-wrong-length',
-    `${name} has ${size} bytes; a snapshot of its database has ${length + TRAILER_LENGTH}, and a copy of member/snap/db is a multiple of ${MIN_PAGE_BYTES}`,
+    `${name} has ${size} bytes; a snapshot of its database has ${length + TRAILER_LENGTH}, and a copy of member/snap/db is a multiple of ${MIN_PAGE_BYTES}${unfinishedNote(name)}`,
     { hint: 'the file was truncated, or data was appended to it; use another copy. `restore --skip-hash-check` ignores appended data' },
   );
 }

@@ -273,7 +273,7 @@ describe('with one cluster', () => {
       // The bit is flipped inside a value, where no page or record check detects it. The value is searched for because
       // the file layout differs between runs.
       ['flipped', (bytes) => flipped(bytes, bytes.lastIndexOf('/fill/00000030') + 1_000), 'snapshot-hash-mismatch', /its trailer records/],
-      ['cut', (bytes) => bytes.subarray(0, 70_000), 'bolt-damaged', /the file has 70000 bytes/],
+      ['cut', (bytes) => bytes.subarray(0, 70_000), 'bolt-damaged', /cut.db is incomplete: it has only 68.4 KiB of /],
       ['longer', (bytes) => Buffer.concat([bytes, Buffer.from('x')]), 'snapshot-wrong-length', /a snapshot of its database has/],
       ['text', () => Buffer.from('not a database, whatever its name says'), 'not-bolt', /not an etcd (3 )?snapshot/],
       ['empty', () => Buffer.alloc(0), 'not-bolt', /empty/],

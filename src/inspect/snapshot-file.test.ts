@@ -1,0 +1,40 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { afterAll, expect, test } from 'vitest';
+import { boltFile } from '../../test/support/database/bolt-file.ts';
+import { openSnapshotFile } from './snapshot-file.ts';
+
+const { signal } = new AbortController();
+const directory = mkdtempSync(join(tmpdir(), 'snapshot-file-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+const { bytes } = boltFile({ key: [], meta: [] }, { pageSize: 4096 });
+const TRUNCATED = bytes.subarray(0, 8192);
+const INCOMPLETE = `is incomplete: it has only 8.00 KiB of ${(bytes.length / 1024).toFixed(1)} KiB`;
+const UNFINISHED = '; the suffix .part marks an unfinished snapshot';
+
+function open(name: string, content: Buffer): Promise<unknown> {
+  writeFileSync(join(directory, name), content);
+  return openSnapshotFile(join(directory, name), { identities: undefined, signal, scratchDirectory: directory });
+}
+
+test.each([
+  ['s.db', TRUNCATED, INCOMPLETE],
+  ['s.db.gz', gzipSync(TRUNCATED), INCOMPLETE],
+  ['s.db.part', TRUNCATED, `${INCOMPLETE}${UNFINISHED}`],
+])('a truncated %s is reported as incomplete, with its size and what to do', async (name, content, message) => {
+  await expect(open(name, content)).rejects.toMatchObject({
+    code: 'bolt-damaged',
+    message: `${join(directory, name)} ${message}`,
+    hint: expect.stringMatching(/copy it again; otherwise use another backup, or take a new one$/) as string,
+  });
+});
+
+test('an empty .part file is reported as an unfinished snapshot', async () => {
+  await expect(open('empty.db.part', Buffer.alloc(0))).rejects.toMatchObject({
+    code: 'not-bolt',
+    message: `${join(directory, 'empty.db.part')} is empty, not an etcd 3 snapshot${UNFINISHED}`,
+  });
+});
