@@ -56,6 +56,14 @@ describe('the backup schedule', () => {
     expect(jobs.kinds().filter((kind) => kind === 'sweep')).toHaveLength(1);
   });
 
+  test('logs the start of a backup before its job reports anything', async () => {
+    const { clock, jobs, logged } = await run();
+    expect(logged('starting the backup')).toBe(false);
+    await clock.advance(MINUTE);
+    expect(jobs.backups()).toHaveLength(1);
+    expect(logged('starting the backup')).toBe(true);
+  });
+
   test('probes the cluster immediately when a backup finds that etcd is out of space', async () => {
     const { clock, jobs, scans } = await run();
     const before = scans();

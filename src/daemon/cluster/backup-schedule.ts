@@ -228,6 +228,7 @@ export class BackupSchedule {
   async #runSlot(run: SlotRun): Promise<void> {
     const { clock, leadership, logger, random, stopping } = this.#context;
     const slot = new Date(run.slotMs).toISOString();
+    logger.info({ slot }, 'starting the backup that is due');
     for (;;) {
       // Join a backup that is already queued or running, such as one that the API started.
       const backup = this.#active ?? this.#submitBackup(run.slotMs);
