@@ -43,7 +43,7 @@ export const CHANGES_OPTIONS = [
     path: 'changes.folder',
     format: 'folder',
     computed: '`stateDir` with the suffix `-changes`',
-    doc: 'Local directory for changes that have not been uploaded yet. Unlike `stateDir`, it must not be deleted. It holds keys and values in plaintext, readable only by the owner.',
+    doc: 'Local directory for changes that have not been uploaded yet. Do not delete it, or those changes are lost. It holds keys and values in plaintext, readable only by the owner.',
     example: '/var/lib/etcd-warden-changes',
     flag: 'changes-folder',
   },
