@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { memberView, clusterViewOf } from '../../test/support/etcd/membership.ts';
-import { fullCluster, POLICY } from '../../test/support/maintenance/planner.ts';
+import { fullCluster, POLICY, TIDY } from '../../test/support/maintenance/planner.ts';
 import { WardenError } from '../errors.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
@@ -272,6 +272,12 @@ describe('NOSPACE', () => {
     const without = stateOf(3, { each: (number) => (number === 3 ? { reachable: false, readMs: undefined } : {}) });
     expect(stepLines(without, [full])).toEqual([
       expect.stringContaining(`\n  etcd-warden defrag --all --yes --degraded --no-coordinate ${FLAGS}`),
+    ]);
+  });
+
+  test('the only step is to disarm the alarm if the space is already free', () => {
+    expect(stepLines(stateOf(1, { each: () => TIDY }), [full])).toEqual([
+      `disarm NOSPACE\n  etcd-warden disarm --yes --no-coordinate ${FLAGS}`,
     ]);
   });
 

@@ -83,7 +83,8 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
     return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
   }
   const kind = isGzip(start) ? undefined : foreignKind(path, start);
-  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot${unfinishedNote(path)}`, { hint: kind.hint });
+  if (kind !== undefined)
+    throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot${unfinishedNote(path)}`, { hint: kind.hint });
   try {
     return await openPath(path, options);
   } catch (error) {
@@ -130,7 +131,10 @@ async function requireDatabase(file: OpenArchive, path: string, signal: AbortSig
     await openBolt(file, signal, path);
   } catch (error) {
     if (!(error instanceof WardenError && error.code === 'not-bolt')) throw error;
-    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}${unfinishedNote(path)}`, { hint: error.hint, cause: error });
+    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}${unfinishedNote(path)}`, {
+      hint: error.hint,
+      cause: error,
+    });
   }
 }
 

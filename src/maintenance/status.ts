@@ -7,6 +7,7 @@ import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { policyOf, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
 import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
+import { recoveryAdviceOf } from './planner/recovery-commands.ts';
 import type { MemberState, Plan } from './planner/types.ts';
 import { samplesFile } from './samples.ts';
 import type { Samples, Observation } from './types.ts';
@@ -21,6 +22,8 @@ export interface MaintenanceReport {
   readonly samples: Samples;
   /** The members for which etcd's own fragmentation alert fires. */
   readonly fragmented?: readonly AlertedMember[];
+  /** Why NOSPACE only needs to be disarmed. Undefined if it is not active, or if more must be done. */
+  readonly disarmOnly?: string | undefined;
 }
 
 /** The quota forecast for the member that will reach its quota first. */
@@ -47,7 +50,9 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
     ]);
     const policy = policyOf(cluster.maintenance, false);
     const fragmented = alertedMembers(observation.state, policy);
-    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented };
+    const recovery = recoveryAdviceOf(observation.state, policyOf(cluster.maintenance, true));
+    const disarmOnly = recovery.kind === 'command' ? recovery.disarmOnly : undefined;
+    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, disarmOnly };
   } catch (error) {
     context.signal.throwIfAborted();
     if (!isTimeUp(signal)) throw error;

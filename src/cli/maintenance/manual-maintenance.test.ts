@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { fullCluster, TIDY } from '../../../test/support/maintenance/planner.ts';
 import { defragOf, memberState, NOW_MS, planOf, roundOf, observationOf } from '../../../test/support/maintenance/plans.ts';
 import { recordedOutput, type RecordedOutput } from '../../../test/support/recorded-output.ts';
 import { loadConfig } from '../../config/load/load.ts';
@@ -161,7 +162,7 @@ describe('before the first step', () => {
   });
 
   test('under NOSPACE, other commands suggest the recovery command, which also works while a daemon runs', async () => {
-    const observation = observationOf(['m1', 'm2', 'm3'], { alarms: [{ type: 'NOSPACE', memberId: '2a' }] });
+    const observation = { state: fullCluster(3), notes: [] };
     const text = async (given: Case, work: ManualWork): Promise<string> =>
       ((await runCase({ ...given, observation }, work)).result as TextResult).text;
     const message =
@@ -173,6 +174,10 @@ describe('before the first step', () => {
       expect(await text({ options: { yes: true } }, work)).toContain(message);
     }
     expect(await text({ plan: planOf([]) }, RECOVERY)).not.toContain(message);
+    const freed = { state: fullCluster(3, { each: () => TIDY }), notes: [] };
+    expect(((await runCase({ plan: planOf([]), observation: freed }, worthwhile)).result as TextResult).text).toContain(
+      'run `etcd-warden disarm --yes --no-coordinate`, which only disarms, because enough space is free',
+    );
     const asked = await runCase({ observation, response: false }, worthwhile);
     expect(asked.output.errLines[0]).toMatch(/^warning: NOSPACE is active/);
     for (const options of [{}, { dryRun: true }]) {

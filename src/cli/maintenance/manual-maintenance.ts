@@ -177,9 +177,11 @@ function hasNoSpace({ state }: Observation): boolean {
 function noSpaceRecoveryText(request: MaintainRequest, observation: Observation, policy: Policy): Text {
   if (request.work.kind === 'disarm' || isNoSpaceRecovery(request) || !hasNoSpace(observation)) return undefined;
   const recovery = recoveryAdviceOf(observation.state, policy);
+  const disarmOnly = recovery.kind === 'command' ? recovery.disarmOnly : undefined;
+  const effect = disarmOnly === undefined ? 'compacts, defragments and disarms' : `only disarms, because ${disarmOnly}`;
   const hint =
     recovery.kind === 'command'
-      ? `run \`${command('etcd-warden', ...recovery.args)}\`, which compacts, defragments and disarms`
+      ? `run \`${command('etcd-warden', ...recovery.args)}\`, which ${effect}`
       : recovery.kind === 'decision' && refusalText(recovery.refusals[0]);
   return [
     'warning: NOSPACE is active, so etcd rejects writes. This command does not clear the alarm',

@@ -198,9 +198,14 @@ function alarmText({ alarms }: ClusterReport, maintenance: MaintenanceReport | E
       .map(({ memberId }) => state?.members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`)
       .join(', ');
   const [corrupt, noSpace] = [membersWithAlarm('CORRUPT'), membersWithAlarm('NOSPACE')];
+  const disarmOnly = maintenance instanceof Error ? undefined : maintenance.disarmOnly;
+  const noSpaceText =
+    disarmOnly === undefined
+      ? 'the quota was exceeded, so etcd rejects writes'
+      : `${disarmOnly}, but etcd rejects writes until the alarm is disarmed`;
   return [
     corrupt !== '' && colored('red', `CORRUPT: members have different data (${corrupt})`),
-    noSpace !== '' && [colored('red', `NOSPACE: the quota is exceeded, so etcd rejects writes (${noSpace})`), state && contentText(state)],
+    noSpace !== '' && [colored('red', `NOSPACE: ${noSpaceText} (${noSpace})`), state && contentText(state)],
   ];
 }
 

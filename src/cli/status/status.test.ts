@@ -132,9 +132,14 @@ describe('members', () => {
       error: 'connection refused',
     };
     const full = { ...report([member('m1'), down, member('m3')]), alarms };
-    const alarmLine = 'NOSPACE: the quota is exceeded, so etcd rejects writes';
+    const alarmLine = 'NOSPACE: the quota was exceeded, so etcd rejects writes';
     expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${alarmLine} (m2, member ID dead)`);
     expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${alarmLine} (member ID 2a, member ID dead)`);
+  });
+
+  test('does not blame the quota for a NOSPACE alarm that only needs to be disarmed', () => {
+    const text = clusterText(report([member('m1', { alarms: ['NOSPACE'] })]), maintenance({ disarmOnly: 'enough space is free' }));
+    expect(text.split('\n')[0]).toBe('NOSPACE: enough space is free, but etcd rejects writes until the alarm is disarmed (m1)');
   });
 
   test('without quorum, does not report responding members as unhealthy', () => {

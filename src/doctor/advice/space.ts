@@ -20,6 +20,15 @@ export const spaceSteps: Adviser = (finding, facts) => {
   const { maintenance, warden } = facts;
   if (maintenance === undefined) return steps;
   const recovery = recoveryAdviceOf(maintenance.state, maintenance.policy);
+  if (recovery.kind === 'command' && recovery.disarmOnly !== undefined)
+    return [
+      {
+        title: 'disarm NOSPACE',
+        why: `${recovery.disarmOnly}, but etcd accepts no writes until the alarm is disarmed`,
+        commands: [warden(...recovery.args)],
+        answer: '"done"',
+      },
+    ];
   if (recovery.kind === 'command') {
     const pauseWarning = recovery.degraded ? '. A member is down, so the whole cluster may pause briefly' : '';
     const { live } = maintenance.state;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { clusterOf, fullCluster, MIB, POLICY } from '../../../test/support/maintenance/planner.ts';
+import { clusterOf, fullCluster, MIB, POLICY, TIDY } from '../../../test/support/maintenance/planner.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
@@ -168,6 +168,13 @@ describe('NOSPACE', () => {
     expect(first(facts(1, 1, { state }))).toMatchObject({
       code: 'no-space',
       before: [{ args: ['defrag', '--all', '--yes', '--no-coordinate'] }],
+    });
+  });
+
+  test('only needs to be disarmed if the space is already free', () => {
+    expect(first(facts(1, 1, { state: fullCluster(3, { each: () => TIDY }) }))).toMatchObject({
+      remedy: 'enough space is free, so only the alarm must be disarmed',
+      before: [{ args: ['disarm', '--yes', '--no-coordinate'] }],
     });
   });
 

@@ -23,6 +23,11 @@ function precaution(member: MemberState, reclaimable: ReclaimableSpace, facts: Q
 /** The maintenance rules decide how to recover from NOSPACE, as they do for `status` and the daemon. */
 function nospaceRecovery(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
   const recovery = recoveryAdviceOf(facts.state, facts.policy);
+  if (recovery.kind === 'command' && recovery.disarmOnly !== undefined)
+    return {
+      before: [{ title: 'disarm NOSPACE', args: recovery.args }],
+      remedy: `${recovery.disarmOnly}, so only the alarm must be disarmed`,
+    };
   if (recovery.kind === 'command') {
     const { free, history } = reclaimable;
     const gain = history === undefined ? '' : `: the file of ${member.name} shrinks by up to ${formatBytes(free + history)}`;

@@ -31,6 +31,27 @@ describe('the command that clears NOSPACE', () => {
     expect(adviceFor(fullCluster(3, { alarms: [{ type: 'NOSPACE', memberId: 'dead' }] }))).toBe('disarm --yes --no-coordinate');
   });
 
+  test('only disarms if the space is already free on every member', () => {
+    const disarmOnly = 'enough space is free';
+    for (const count of [1, 3])
+      expect(recoveryAdviceOf(fullCluster(count, { each: () => TIDY }), POLICY)).toMatchObject({
+        args: ['disarm', '--yes', '--no-coordinate'],
+        disarmOnly,
+      });
+    const oneDown = fullCluster(3, { each: (number) => (number === 3 ? STOPPED : TIDY) });
+    expect(recoveryAdviceOf(oneDown, POLICY)).toMatchObject({
+      args: expect.arrayContaining(['--degraded']) as string[],
+      degraded: false,
+      disarmOnly,
+    });
+    const oneFull = fullCluster(3, { each: (number) => (number === 3 ? {} : TIDY) });
+    expect(recoveryAdviceOf(oneFull, POLICY)).toEqual({
+      kind: 'command',
+      args: ['defrag', '--all', '--yes', '--no-coordinate'],
+      degraded: false,
+    });
+  });
+
   test('is not printed if samples show that live keys fill the quota, but the daemon still tries it', () => {
     const live = { keys: 900_000, bytes: 64 * MIB, whole: false };
     const full = fullCluster(3, { live: { ...live, estimatedBytes: 1900 * MIB } });

@@ -37,12 +37,15 @@ export type RecoveryAdvice =
       readonly args: readonly string[];
       /** A member is down, so each defragmentation may briefly pause the whole cluster. */
       readonly degraded: boolean;
+      /** Why nothing must be compacted or defragmented. Absent if the command frees space first. */
+      readonly disarmOnly?: string;
     }
   | { readonly kind: 'decision'; readonly decision: OperatorDecision; readonly refusals: readonly Refusal[] };
 
 export type ManualWork = Exclude<Work, { readonly kind: 'routine' | 'cut' }>;
 
 export const RECOVERY = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies ManualWork;
+const DISARM: ManualWork = { kind: 'disarm', yes: true };
 
 /**
  * Returns the command that would clear NOSPACE now, or what an operator must decide first. The daemon may also act
@@ -53,7 +56,7 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
   if (noSpaceAlarms.length === 0) return { kind: 'not-armed' };
   const isOrphan = (id: string): boolean => !isZeroId(id) && !state.members.some((member) => member.id === id);
   const works: readonly ManualWork[] = noSpaceAlarms.every(({ memberId }) => isOrphan(memberId))
-    ? [{ kind: 'disarm', yes: true }]
+    ? [DISARM]
     : [RECOVERY, { ...RECOVERY, degraded: true }];
   // A manual command overrides this rule, so it would fill the disk again.
   const filled = diskFilled(viewOf(state, policy, { kind: 'routine', since: state.nowMs }));
@@ -61,13 +64,23 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
   const found = works.find((work) => refusalsOf(work, state, policy).length === 0);
   const full = found?.kind === 'defrag' ? probablyFullOfLiveData(viewOf(state, policy, { ...found, since: state.nowMs })) : undefined;
   if (full !== undefined) return { kind: 'decision', decision: 'space', refusals: [refusalOf(full, NO_COMMAND)] };
-  if (found !== undefined) return { kind: 'command', args: argsOf(found, state), degraded: found.kind === 'defrag' && found.degraded };
+  if (found !== undefined) return commandAdviceOf(found, state, policy);
   const refusals = refusalsOf(works[0]!, state, policy);
   const concernsLearner = ({ member }: Refusal): boolean => state.members.some(({ name, voter }) => name === member && !voter);
   const decision = decisionOf(refusals);
   const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE_RULES.includes(rule)).every(concernsLearner);
   if (decision === 'disk') return { kind: 'decision', decision, refusals: refusals.filter(({ rule }) => rule === 'disk-space') };
   return { kind: 'decision', decision: isLearnerFull ? 'learner' : decision, refusals };
+}
+
+/** The alarm outlives its cause, as after a manual defragmentation. Then `disarm` is enough. */
+function commandAdviceOf(work: ManualWork, state: ClusterState, policy: Policy): RecoveryAdvice {
+  const { action } = planManualWork(work, state, policy);
+  if (action?.kind !== 'disarm') return { kind: 'command', args: argsOf(work, state), degraded: work.kind === 'defrag' && work.degraded };
+  // With a member down, only `defrag --degraded` may disarm.
+  const simplest = hasEffect(DISARM, state, policy) ? DISARM : work;
+  const disarmOnly = work.kind === 'disarm' ? 'the alarm belongs to a removed member' : 'enough space is free';
+  return { kind: 'command', args: argsOf(simplest, state), degraded: false, disarmOnly };
 }
 
 /**

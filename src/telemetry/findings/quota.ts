@@ -5,7 +5,7 @@ export const QUOTA_FINDINGS = {
     verdict: 'bad',
     unready: true,
     title: 'the NOSPACE alarm is active',
-    why: 'A member has reached its quota, so etcd rejects writes.',
+    why: 'Once a member has reached its quota, etcd rejects writes until the alarm is disarmed, even after space was freed.',
     act: 'Run `etcd-warden defrag --all --no-coordinate` and follow its plan.',
   },
   'quota-near': {
