@@ -238,7 +238,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.cluster }} is out of space and accepts no writes'
-          description: The NOSPACE alarm is active. A member has reached its quota, so etcd rejects writes.
+          description: The NOSPACE alarm is active. Once a member has reached its quota, etcd rejects writes until the alarm is disarmed, even after space was freed.
           runbook: docs/alerts.md#etcdnospace
       - alert: EtcdCorrupt
         expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="corrupt"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="corrupt-alarm"} and on (cluster, instance) etcd_warden_leader == 1) == 1
