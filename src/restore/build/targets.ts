@@ -35,7 +35,7 @@ export function membersFromBackup(options: MemberOptions, oldMembers: readonly S
   return initialCluster === undefined ? undefined : { ...options, initialCluster };
 }
 
-function previousInitialCluster(oldMembers: readonly StoredMember[]): string | undefined {
+export function previousInitialCluster(oldMembers: readonly StoredMember[]): string | undefined {
   const voters = votersIn(oldMembers);
   const usable = voters.length > 0 && voters.every(({ name, peerUrls }) => name !== '' && !/[=,]/.test(name) && peerUrls.length > 0);
   if (!usable || new Set(voters.map(({ name }) => name)).size < voters.length) return undefined;

@@ -48,6 +48,7 @@ export function planInputOf(
     quota: platform.quota,
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
+    oldMembers: prepared.summary?.members,
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),
     owner: options.owner,
     acceptSuspect: options.acceptSuspect,

@@ -4,6 +4,7 @@ import type { LossAccount } from '../loss/account/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
+import { lostTlsWarnings } from '../plan/lost-tls.ts';
 import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { readHostState } from './host-state.ts';
@@ -82,7 +83,7 @@ export async function runRestore(
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);
-    const performed = { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave, ...dataWarnings] };
+    const performed = { ...done, warnings: [...old.warnings, ...done.warnings, ...toSave, ...dataWarnings, ...lostTlsWarnings(planInput)] };
     return { prepared, performed, plan, notReplaced, runningOn: host.runningOn, recover: recoverCommandOf(options, prepared, planInput) };
   } finally {
     await prepared.close();

@@ -4,6 +4,7 @@ import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { sourceCommand } from './commands.ts';
+import { lostTlsWarnings } from './lost-tls.ts';
 import { knownClientUrls } from './members.ts';
 import { managedWarning } from './rancher-managed.ts';
 import { command } from './shell.ts';
@@ -61,6 +62,7 @@ export function warnings(input: PlanInput): string[] {
   ];
   return [
     ...(native || marker === undefined ? [] : [managedWarning(rancher, marker)]),
+    ...lostTlsWarnings(input),
     ...all.flatMap(([applies, warning]) => (applies ? [warning] : [])),
   ];
 }

@@ -513,6 +513,24 @@ describe('stopping and starting', () => {
     expect(stepOf(http, 'configure').title).toContain('the flags of the next step');
   });
 
+  test('warns if data that was served with TLS would be served without it, and names the flags that keep the URLs', () => {
+    const old = { id: 1n, name: 'm1', peerUrls: ['http://localhost:2380'], clientUrls: ['https://127.0.0.1:2379'], isLearner: false };
+    const input = plannedInput({ platform: 'plain', oldMembers: [old] }, 'default=http://localhost:2380');
+    const plain = planRestore(input);
+    expect(plain.warnings.join('\n')).toMatch(
+      /at http:\/\/localhost:2379, without TLS.*`--member m1 --initial-cluster m1=http:\/\/localhost:2380`/u,
+    );
+    expect(stepOf(plain, 'start-etcd').notes[0]).toContain('WITHOUT TLS');
+
+    const kept = planRestore({ ...input, targets: [{ ...input.targets[0]!, clientUrls: old.clientUrls }] });
+    expect(kept.warnings.join()).not.toContain('TLS');
+    expect(stepOf(kept, 'start-etcd').notes[0]).toContain('such as the certificate flags');
+    expect(stepOf(kept, 'check').notes).toEqual([expect.stringContaining('add --cacert')]);
+
+    const neverTls = planRestore({ ...input, oldMembers: [{ ...old, clientUrls: ['http://127.0.0.1:2379'] }] });
+    expect(neverTls.warnings.join()).not.toContain('TLS');
+  });
+
   test('keeps the quota of an etcd that was started by hand', () => {
     const start = stepOf(planRestore(plannedInput({ platform: 'plain', quota: '8589934592' })), 'start-etcd');
     expect(start.commands[0]).toContain(' --quota-backend-bytes=8589934592');
@@ -619,7 +637,7 @@ describe('the warnings of a plan', () => {
 
   test('note that the NOSPACE alarm does not need to be disarmed', () => {
     const notes = (alarms: readonly string[]): readonly string[] =>
-      stepOf(planRestore(plannedInput({ source: plannedSource({ alarms }) })), 'check').notes;
+      stepOf(planRestore(plannedInput({ configured: true, source: plannedSource({ alarms }) })), 'check').notes;
     expect(notes(['NOSPACE'])).toEqual(['the restore cleared the NOSPACE alarm, so you do not need to disarm it']);
     expect(notes([])).toEqual([]);
   });

@@ -8,6 +8,7 @@ import { STAGING_DIR } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer } from './configure.ts';
+import { includesHttps, losesTls } from './lost-tls.ts';
 import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
@@ -201,7 +202,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
   const manualStart = manualStartOf(input);
   if (manualStart !== undefined) return [step({ ...common, where, notes: [manualStart] })];
   if (platform !== 'plain') return [step({ ...common, where, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
-  const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
+  const https = members.some(({ peerUrls, clientUrls }) => includesHttps([...peerUrls, ...clientUrls]));
   const quotaFlags = quota === undefined ? [] : [`--quota-backend-bytes=${quota}`];
   const quotaNotes =
     quota === undefined ? ['if etcd had --quota-backend-bytes, add it: no backup records it, and the default is 2 GiB'] : [];
@@ -212,7 +213,11 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       member: member.name,
       commands: [command('etcd', ...member.flags, ...quotaFlags)],
       answer: '"ready to serve client requests" in the etcd log',
-      notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`, ...quotaNotes],
+      notes: [
+        ...(losesTls(input, member.clientUrls) ? ['this command serves the data WITHOUT TLS: see the warning above'] : []),
+        `add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`,
+        ...quotaNotes,
+      ],
     }),
   );
 }
@@ -233,6 +238,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const access = known === undefined ? input.accessFlags : ['--cacert', known.ca, '--cert', known.cert, '--key', known.key];
   const first = members.find(({ here }) => here === true) ?? members[0];
   const config = configIn(access);
+  const lacksCertificates = !byFile && access.length === 0 && members.some(({ clientUrls }) => includesHttps(clientUrls));
   return step({
     name: 'check',
     title: 'check the restored cluster',
@@ -254,6 +260,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
     ],
     answer: `"restored: ${plural(members.length, 'the member', `all ${members.length} members`)} of cluster ...", and exit code 0`,
     notes: [
+      ...(lacksCertificates ? ['add --cacert, and --cert and --key if etcd requires a client certificate'] : []),
       ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
       ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),
     ],

@@ -1,5 +1,6 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
 import type { Directories } from '../../platform/instances/types.ts';
 import type { Setting } from '../../platform/settings.ts';
@@ -112,6 +113,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** Undefined if this host shows no Kubernetes API server. */
   readonly apiServer?: LocalApiServer | undefined;
   readonly targets: readonly PlanTarget[];
+  /** The members in the restored data. */
+  readonly oldMembers?: readonly StoredMember[] | undefined;
   /** Set for the steps that follow a restore. */
   readonly host?: HostState | undefined;
   /** The configured client URLs of the old cluster. The new members often use the same URLs. */
