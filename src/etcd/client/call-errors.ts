@@ -11,6 +11,7 @@ import { ConnectionError } from '../error-causes.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { redactUser } from './etcdctl.ts';
 import { explainMembershipRejection } from './membership-errors.ts';
+import type { TlsMaterial } from '../transport/tls.ts';
 import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
 export interface CallContext {
@@ -21,6 +22,7 @@ export interface CallContext {
   readonly signal: AbortSignal | undefined;
   readonly deadlineMs: number | undefined;
   readonly spacedPassword?: boolean;
+  readonly tls?: TlsMaterial;
 }
 
 interface ErrorRule {
@@ -138,7 +140,7 @@ export function explainCall(thrown: unknown, context: CallContext): WardenError 
   if (timedOut && call.deadlineMs !== undefined)
     return new WardenError('timeout', `${what} did not respond within ${call.deadlineMs} ms`, { cause });
   if ((code === Code.UNAVAILABLE || code === Code.INTERNAL || code === Code.CANCELLED) && !details.startsWith('etcdserver:'))
-    return connectionError(what, call.endpoint, details, cause);
+    return connectionError(what, call, details, cause);
   return new WardenError('etcd-failed', `${what}: ${details}`, { cause });
 }
 
@@ -176,7 +178,15 @@ export async function abortable<T>(pending: Promise<T>, signal: AbortSignal | un
   });
 }
 
-const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: string; readonly hint: string }[] = [
+interface TlsErrorRule {
+  readonly pattern: RegExp;
+  readonly message: string;
+  readonly hint: string;
+  /** The member rejected the client certificate, whose file may show a more exact cause. */
+  readonly isRejection?: true;
+}
+
+const TLS_ERROR_RULES: readonly TlsErrorRule[] = [
   {
     pattern: /certificate has expired|CERT_HAS_EXPIRED/i,
     message: 'its certificate has expired',
@@ -186,6 +196,11 @@ const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: st
     pattern: /not yet valid|CERT_NOT_YET_VALID/i,
     message: 'its certificate is not valid yet',
     hint: 'compare the clocks of the two hosts',
+  },
+  {
+    pattern: /(unsupported|unsuitable) certificate purpose|INVALID_PURPOSE/i,
+    message: 'its certificate lacks the extended key usage serverAuth',
+    hint: 'give that member a server certificate with serverAuth',
   },
   {
     pattern: /does not match certificate|ERR_TLS_CERT_ALTNAME/i,
@@ -201,22 +216,25 @@ const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: st
   {
     pattern: /self[- ]signed certificate|DEPTH_ZERO_SELF_SIGNED/i,
     message: 'its certificate is self-signed',
-    hint: 'set tls.caFile (--cacert) to that certificate, if it is the one you expect',
+    hint: 'set tls.caFile (--cacert) to that certificate, if it is the one you expect; with --auto-tls, it is DATA_DIR/fixtures/client/cert.pem',
   },
   {
     pattern: /alert certificate required|alert number 116|alert bad certificate|alert number 42/i,
     message: 'it requires a trusted client certificate',
-    hint: 'set tls.certFile and tls.keyFile (--cert, --key) to a client certificate that has not expired, signed by the CA that etcd trusts',
+    hint: 'set tls.certFile and tls.keyFile (--cert, --key) to a client certificate signed by the CA that etcd trusts',
+    isRejection: true,
   },
   {
     pattern: /alert certificate expired|alert number 45/i,
     message: 'the client certificate has expired',
     hint: 'renew the certificate in tls.certFile and tls.keyFile (--cert, --key)',
+    isRejection: true,
   },
   {
     pattern: /alert unknown ca|alert number 48|alert certificate (unknown|revoked)|alert number 4[46]/i,
     message: 'it rejected the client certificate',
     hint: 'set tls.certFile and tls.keyFile (--cert, --key) to a client certificate signed by the CA that etcd trusts',
+    isRejection: true,
   },
   {
     pattern: /wrong version number|packet length too long|record layer failure/i,
@@ -225,13 +243,13 @@ const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: st
   },
 ];
 
-function connectionError(what: string, endpoint: string, details: string, cause: Error): WardenError {
+function connectionError(what: string, { endpoint, tls }: CallContext, details: string, cause: Error): WardenError {
   const rule = TLS_ERROR_RULES.find(({ pattern }) => pattern.test(details));
-  if (rule !== undefined)
-    return new WardenError('tls-failed', `TLS connection to ${endpoint} failed: ${rule.message} (${lastError(details)})`, {
-      hint: rule.hint,
-      cause,
-    });
+  if (rule !== undefined) {
+    const ownFault = rule.isRejection ? tls?.findCertificateFault() : undefined;
+    const reason = ownFault?.message ?? `${rule.message} (${lastError(details)})`;
+    return new WardenError('tls-failed', `TLS connection to ${endpoint} failed: ${reason}`, { hint: (ownFault ?? rule).hint, cause });
+  }
   const message = `${what}: ${lastError(details)}`;
   const options = { hint: k3sHint(endpoint, details) ?? schemeHint(endpoint, details), cause };
   if (details.includes('ECONNREFUSED')) return new ConnectionError('refused', message, options);

@@ -178,7 +178,7 @@ export class Credentials {
       try {
         return await channel.unary(codec, request, { token, timeoutMs, dialTimeoutMs, signal });
       } catch (error) {
-        throw explainCall(error, { endpoint: at.url, method: codec.path, user, signal, deadlineMs: timeoutMs });
+        throw explainCall(error, { endpoint: at.url, method: codec.path, user, signal, deadlineMs: timeoutMs, tls: this.tls });
       } finally {
         channel.close();
       }
@@ -305,6 +305,7 @@ export class Credentials {
         signal,
         deadlineMs: timeoutMs,
         spacedPassword,
+        tls: this.tls,
       });
     } finally {
       channel.close();

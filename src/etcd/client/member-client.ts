@@ -351,7 +351,14 @@ export class MemberClient {
 
   #explain(thrown: unknown, path: string, signal: AbortSignal | undefined, deadlineMs: number | undefined): WardenError {
     const method = path.replace(/^\/etcdserverpb\./, '');
-    return explainCall(thrown, { endpoint: this.endpoint, method, user: this.#access.user, signal, deadlineMs });
+    return explainCall(thrown, {
+      endpoint: this.endpoint,
+      method,
+      user: this.#access.user,
+      signal,
+      deadlineMs,
+      tls: this.#credentials.tls,
+    });
   }
 }
 

@@ -74,8 +74,8 @@ async function watch(access: ClusterAccess, options: WatchOptions, proxy: Member
   const token = await credentials.fetchToken(address, { signal, optional: false });
   if (signal.aborted) throw interruption(signal, 'the watch');
   const { promise, resolve, reject } = Promise.withResolvers<'proxy' | undefined>();
-  const fail = (error: Error): void =>
-    reject(explainCall(error, { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined }));
+  const context = { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined, tls: credentials.tls };
+  const fail = (error: Error): void => reject(explainCall(error, context));
   let responded = true;
   let drainTimer: NodeJS.Timeout | undefined;
   let waiting = 0;

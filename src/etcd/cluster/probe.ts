@@ -255,7 +255,7 @@ class ClusterProbe {
     const { name, tls } = this.#access;
     const secure = correctUrl.startsWith('https:');
     return new WardenError('tls-failed', `cannot query any member of ${name}: ${url} ${secure ? 'requires TLS' : 'does not use TLS'}`, {
-      hint: `use ${correctUrl}${secure && tls?.caFile === undefined ? ', and set tls.caFile (--cacert) to the CA of the members' : ''}`,
+      hint: `use ${correctUrl}${secure && tls?.caFile === undefined ? ', and set tls.caFile (--cacert) to the CA of the members, or with --auto-tls to DATA_DIR/fixtures/client/cert.pem' : ''}`,
     });
   }
 

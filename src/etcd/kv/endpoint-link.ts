@@ -101,7 +101,8 @@ export class EndpointLink {
   /** @throws WardenError `cluster-ids-disagree` if a member of a different cluster responds */
   async call<T>({ what, timeoutMs, signal, clusterId }: LinkCall, operation: (attempt: Attempt) => Promise<T>): Promise<T> {
     const end = Date.now() + timeoutMs;
-    const context = { endpoint: this.endpoint.url, method: what, user: this.#access.user, signal, deadlineMs: timeoutMs };
+    const { tls } = this.#credentials;
+    const context = { endpoint: this.endpoint.url, method: what, user: this.#access.user, signal, deadlineMs: timeoutMs, tls };
     const attempt = (timeoutSignal: AbortSignal): Promise<T> =>
       this.#credentials.authenticated(this.endpoint, { signal: timeoutSignal, optional: false }, async (token) => {
         const connection = await this.#admit(clusterId, timeoutSignal);
@@ -164,7 +165,14 @@ export class EndpointLink {
       // Older releases respond without authentication, which may be impossible without quorum.
       const reply = await this.#credentials.authenticated(this.endpoint, { signal, optional: true }, (token) =>
         callUnary(connection.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
-          throw explainCall(error, { endpoint: url, method: 'Maintenance/Status', user, signal, deadlineMs: timeoutMs });
+          throw explainCall(error, {
+            endpoint: url,
+            method: 'Maintenance/Status',
+            user,
+            signal,
+            deadlineMs: timeoutMs,
+            tls: this.#credentials.tls,
+          });
         }),
       );
       const identity = identityOf(url, reply);

@@ -2,6 +2,7 @@
  * TLS for connections to members. Other tools (cert-manager, kubeadm, step) rotate the files, so every new connection
  * checks them for changes. etcd's own client reloads the certificate and key, but not the CA.
  */
+import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { checkServerIdentity, type ConnectionOptions, createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
@@ -9,6 +10,8 @@ import type { ChannelOptions } from '@grpc/grpc-js';
 import { asError, WardenError } from '../../errors.ts';
 import { readCertificates, toUtf8 } from '../../config/load/file-access.ts';
 import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../util/net/ca-certificates.ts';
+import { type CertificateFault, clientCertificateFault } from '../../util/net/client-certificate.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
 import { sudoHintFor } from '../../util/permission.ts';
@@ -71,6 +74,14 @@ export class TlsMaterial {
     if (this.#access.insecureSkipVerify) return { rejectUnauthorized: false, checkServerIdentity: () => undefined };
     const expected = this.#access.serverName ?? endpoint.host;
     return { checkServerIdentity: (_, certificate) => checkServerIdentity(expected, certificate) };
+  }
+
+  /** Reads the client certificate, to explain why a member rejected it. */
+  findCertificateFault(): CertificateFault | undefined {
+    const { certFile } = this.#access;
+    if (certFile === undefined) return undefined;
+    const certificate = orUndefined(() => new X509Certificate(readText(certFile)));
+    return certificate && clientCertificateFault(certificate, certFile, new Date());
   }
 
   #read(): SecureContext {

@@ -3,9 +3,6 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { orUndefined } from '../../util/fallback.ts';
 
-/** The object identifier of the extended key usage `clientAuth` (RFC 5280). */
-const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
-
 export function certificatesIn(pem: string): X509Certificate[] {
   const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return blocks.flatMap((block) => orUndefined(() => new X509Certificate(block)) ?? []);
@@ -14,11 +11,6 @@ export function certificatesIn(pem: string): X509Certificate[] {
 /** @param host an IPv6 address has no brackets */
 export function isNamed(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
-}
-
-/** A certificate without extended key usages has all of them. */
-export function isForClients({ keyUsage }: X509Certificate): boolean {
-  return (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH) !== false;
 }
 
 export function isIssuedBy(chain: readonly X509Certificate[], cas: readonly X509Certificate[]): boolean {

@@ -70,6 +70,30 @@ test('the address is one that the server certificate names, and a certificate of
   expect((await connect()).connection).toMatchObject({ endpoints: ['https://etcd.test:2379'], certFile: '/pki/own.crt' });
 });
 
+test('a server certificate that does not work for clients is named', async () => {
+  const flags =
+    '--listen-client-urls=https://127.0.0.1:2379 --trusted-ca-file=/pki/ca.crt --cert-file=/pki/own.crt --key-file=/pki/own.key';
+  const { certificate, key } = ca.issue({ commonName: 'test', usages: ['serverAuth'] });
+  host.write({
+    '/etc/systemd/system/etcd.service': unitOf(`ExecStart=/usr/bin/etcd ${flags}`),
+    '/pki/ca.crt': ca.certificate,
+    '/pki/own.crt': certificate,
+    '/pki/own.key': key,
+  });
+  expect((await connect()).obstacle).toContain('/pki/own.crt lacks the extended key usage clientAuth');
+});
+
+test.each([
+  ['127.0.0.1', ''],
+  ['0.0.0.0', ' --tls-server-name 0.0.0.0'],
+])('an etcd with --auto-tls at %s gets the flags that reach it', async (address, nameFlag) => {
+  const flags = `--data-dir=/data --listen-client-urls=https://${address}:2379 --auto-tls`;
+  host.write({ '/etc/systemd/system/etcd.service': unitOf(`ExecStart=/usr/bin/etcd ${flags}`) });
+  expect((await connect()).obstacle).toMatch(/--auto-tls.*Use `--endpoints https:\/\/127.0.0.1:2379 --insecure-skip-tls-verify`$/);
+  host.write({ '/data/fixtures/client/cert.pem': ca.issue({ commonName: 'test', names: [address] }).certificate });
+  expect((await connect()).obstacle).toContain(`\`--endpoints https://127.0.0.1:2379 --cacert /data/fixtures/client/cert.pem${nameFlag}\``);
+});
+
 describe('a member with TLS at its address and plain HTTP on loopback', () => {
   function install(advertised = 'https://10.0.0.1:2379'): void {
     const urls = `--listen-client-urls=https://10.0.0.1:2379,http://127.0.0.1:2379 --advertise-client-urls=${advertised}`;

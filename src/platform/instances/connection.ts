@@ -2,11 +2,14 @@
 import type { X509Certificate } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isForClients } from '../../util/net/client-certificate.ts';
+import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
-import { certificatesIn, isForClients, isIssuedBy, isNamed } from './certificates.ts';
+import { isSet, valueOf } from '../settings.ts';
+import { certificatesIn, isIssuedBy, isNamed } from './certificates.ts';
 import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
-import type { Certificates, EtcdInstance } from './types.ts';
+import type { Certificates, EtcdInstance, Launch } from './types.ts';
 
 export interface LocalConnection {
   readonly endpoints: readonly string[];
@@ -47,6 +50,7 @@ async function verifies({ effective }: EtcdInstance, { endpoints, caFile, certFi
 
 async function findCertificates({ effective, label }: EtcdInstance, url: string, root: string): Promise<Found> {
   let denied: string | undefined;
+  let serverOnly: string | undefined;
   for (const candidate of effective.certificates) {
     const { ca, cert, key } = candidate;
     const paths = [ca, cert, key].filter((path) => path !== undefined);
@@ -55,10 +59,35 @@ async function findCertificates({ effective, label }: EtcdInstance, url: string,
     if (readable.includes(false)) denied ??= paths[readable.indexOf(false)];
     else if (await isAccepted(candidate, root))
       return { connection: { endpoints: [url], caFile: ca, ...(cert && key ? { certFile: cert, keyFile: key } : {}) } };
+    else if (await lacksClientUsage(cert, root)) serverOnly ??= cert;
   }
-  return {
-    obstacle: denied === undefined ? `no client certificate of ${label} was found` : `this user may not read ${denied}: run as root`,
-  };
+  if (usesAutoTls(effective)) return { obstacle: await describeAutoTls(effective, url, root) };
+  if (denied !== undefined) return { obstacle: `this user may not read ${denied}: run as root` };
+  const reason = serverOnly === undefined ? '' : `: ${serverOnly} lacks the extended key usage clientAuth`;
+  return { obstacle: `no client certificate of ${label} was found${reason}` };
+}
+
+async function lacksClientUsage(path: string | undefined, root: string): Promise<boolean> {
+  const [certificate] = await readCertificates(path, root);
+  return certificate !== undefined && !isForClients(certificate);
+}
+
+/** etcd ignores --auto-tls if it is given a certificate. */
+function usesAutoTls(launch: Launch): boolean {
+  return isSet(launch, 'auto-tls') && !valueOf(launch, 'cert-file');
+}
+
+/** The generated certificate is not used unasked: it verifies only this member, so the others would seem to be down. */
+async function describeAutoTls({ dataDir }: Launch, url: string, root: string): Promise<string> {
+  const cause = 'it runs with --auto-tls, so each member has a self-signed certificate, and there is no CA';
+  const unverified = command('--endpoints', url, '--insecure-skip-tls-verify');
+  const file = dataDir && join(dataDir, 'fixtures/client/cert.pem');
+  const served = await readCertificates(file, root);
+  // etcd names the hosts of its listen URLs in the certificate, even 0.0.0.0.
+  const name = /^(?:DNS|IP Address):([^,]+)/.exec(served[0]?.subjectAltName ?? '')?.[1];
+  if (file === undefined || name === undefined) return `${cause}. Use \`${unverified}\``;
+  const verified = command('--endpoints', url, '--cacert', file, ...(namesHost(served, url) ? [] : ['--tls-server-name', name]));
+  return `${cause}. For a single member, use \`${verified}\`; for several, \`${unverified}\``;
 }
 
 /** Returns the URLs at which this host reaches the instance, loopback first. With TLS, the server certificate must name the host. */

@@ -1,7 +1,8 @@
 /** Reads the certificates and keys that etcd loads when it starts. */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
-import { certificatesIn, isForClients, isIssuedBy, isNamed } from '../instances/certificates.ts';
+import { isForClients } from '../../util/net/client-certificate.ts';
+import { certificatesIn, isIssuedBy, isNamed } from '../instances/certificates.ts';
 import { isMissing, readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { valueOf } from '../settings.ts';

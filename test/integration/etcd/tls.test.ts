@@ -85,6 +85,20 @@ describe('a real etcd that requires client certificates', () => {
     });
   });
 
+  test.each([
+    ['lacks the extended key usage clientAuth', { usages: ['serverAuth'] }, 'serverAuth is not enough'],
+    ['is not valid yet', { notBefore: new Date('2048-01-01'), notAfter: new Date('2049-01-01') }, 'compare the clocks'],
+  ] as const)('the error says that the client certificate %s', async (cause, options, hint) => {
+    const files = certificates.write('faulty-client', certificates.authority.issue({ commonName: 'root', ...options }));
+    await withClient(cluster.access({ tls: { caFile: certificates.tls.caFile, ...files } }), async (client) => {
+      await expect(client.status()).rejects.toMatchObject({
+        code: 'tls-failed',
+        message: expect.stringContaining(cause) as string,
+        hint: expect.stringContaining(hint) as string,
+      });
+    });
+  });
+
   test('https to a member without TLS, and http to a member with TLS, give a hint to change the scheme', async () => {
     await using plain = await startCluster({ minor: '3.6' });
     await withClient(cluster.access({ endpoints: [plain.endpoints[0]!.replace('http:', 'https:')] }), async (client) => {
@@ -140,6 +154,19 @@ describe('server certificates', () => {
     });
     return member.endpoint;
   }
+
+  test('a certificate that is only for clients is named as the cause', async () => {
+    const issued = certificates.authority.issue({ commonName: 'etcd', names: ['127.0.0.1', 'localhost'], usages: ['clientAuth'] });
+    await withClient(
+      access(await serve(certificates.write('client-only', issued)), { caFile: certificates.tls.caFile }),
+      async (client) => {
+        await expect(client.status()).rejects.toMatchObject({
+          code: 'tls-failed',
+          message: expect.stringContaining('lacks the extended key usage serverAuth') as string,
+        });
+      },
+    );
+  });
 
   test('an expired certificate is rejected', async () => {
     const expired = certificates.authority.issue({

@@ -24,6 +24,8 @@ export interface IssueOptions {
   readonly commonName: string;
   /** The DNS names and IPv4 addresses for which the certificate is valid. */
   readonly names?: readonly string[];
+  /** The extended key usages. Defaults to both. */
+  readonly usages?: readonly ('serverAuth' | 'clientAuth')[];
   readonly notBefore?: Date;
   readonly notAfter?: Date;
 }
@@ -66,13 +68,19 @@ export function createCa(commonName = 'etcd-warden test CA', { intermediate = fa
     ...validity,
   });
 
-  function issue({ commonName: subject, names = [], notBefore, notAfter }: IssueOptions): IssuedCertificate {
+  function issue({
+    commonName: subject,
+    names = [],
+    usages = ['serverAuth', 'clientAuth'],
+    notBefore,
+    notAfter,
+  }: IssueOptions): IssuedCertificate {
     const leaf = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const leafExtensions = [
       extension(OID.basicConstraints, sequence(), true),
       // digitalSignature
       extension(OID.keyUsage, der(0x03, Buffer.of(7, 0b1000_0000)), true),
-      extension(OID.extendedKeyUsage, sequence(oid(OID.serverAuth), oid(OID.clientAuth))),
+      extension(OID.extendedKeyUsage, sequence(...usages.map((usage) => oid(OID[usage])))),
       extension(OID.subjectKeyIdentifier, der(0x04, keyId(leaf.publicKey))),
       extension(OID.authorityKeyIdentifier, sequence(der(0x80, issuerKeyId))),
     ];
