@@ -1,6 +1,6 @@
 // @programs etcd-3.6 versitygw prometheus
 /** Crosses the everyday causes with every surface. etcd has quorum and the store has a backup, and no surface may deny either. */
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, type ExpectStatic, test } from 'vitest';
 import { stringify } from 'yaml';
@@ -112,7 +112,9 @@ const CAUSES: readonly Cause[] = [
     blocks: 'disk',
     inject: (site) => {
       renameSync(join(site, 'disk'), join(site, 'unmounted'));
-      mkdirSync(join(site, 'disk'));
+      // A link to another directory stands for the mount point: it is not where the backups were.
+      mkdirSync(join(site, 'mount-point'));
+      symlinkSync(join(site, 'mount-point'), join(site, 'disk'));
       return {};
     },
     named: /mount/,

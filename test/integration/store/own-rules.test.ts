@@ -1,6 +1,6 @@
 // @programs etcd-3.6 versitygw
 /** Stores that expire, archive, lock or move objects, or deny deletions. */
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
@@ -104,6 +104,8 @@ test('backups continue after a job has moved the files away, but not into an emp
   for (const entry of readdirSync(path, { recursive: true, withFileTypes: true }))
     if (entry.isFile()) rmSync(join(entry.parentPath, entry.name));
   expect(await run('backup')).toEqual({ code: 0, output: expect.not.stringContaining('fill up') });
-  for (const name of readdirSync(path)) rmSync(join(path, name), { recursive: true });
+  // A link to another directory stands for the mount point: it is not where the backups were.
+  rmSync(path, { recursive: true });
+  symlinkSync(temporaryDirectory('mount-point'), path);
   expect((await run('backup')).output).toContain('mount its disk');
 });
