@@ -39,7 +39,8 @@ export async function testWrite(
     const { done = [], error } = tried ?? {};
     const mixed = error === undefined && store.kind === 'local' ? await findMixedOwners(store.location) : undefined;
     if (mixed !== undefined) return refused(mixed);
-    if (error === undefined) return {};
+    const lost = store.remarks?.find(({ code }) => code === 'backups-lost');
+    if (error === undefined) return lost === undefined ? {} : { finding: { code: 'backups-lost', subject: name, measured: lost.message } };
     // Some users grant no delete permission, and prune from a different host.
     if (done.includes('read') && done.includes('list'))
       return { note: `${name} does not permit etcd-warden to delete, so a small test object remains there` };

@@ -256,7 +256,8 @@ async function objectExists(root: string, key: string): Promise<boolean> {
 /** Searches only cluster directories. Others, such as `lost+found`, may be unreadable. */
 async function findFirstObject(root: string): Promise<string | undefined> {
   const { signal } = new AbortController();
-  for (const name of (await readdir(root)).filter((each) => NAME.test(each)))
+  const entries = await readdir(root, { withFileTypes: true });
+  for (const { name } of entries.filter((entry) => NAME.test(entry.name) && !entry.isFile()))
     for await (const { key } of walk(root, { prefix: `${name}/`, startAfter: '', signal }, `${name}/`))
       if (parseKey(key) !== undefined) return key;
   return undefined;

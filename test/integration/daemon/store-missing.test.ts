@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -97,6 +97,11 @@ describe('the directory of a local store is missing', () => {
     const { id } = await of.backup();
     rmSync(of.disk, { recursive: true });
     mkdirSync(of.disk);
+    // A plain file may have a name that a cluster could have.
+    writeFileSync(join(of.disk, 'notes'), '');
+    const { stdout: findings } = await runWarden(['doctor', '--config', of.configPath, '--json']);
+    expect(findings).toContain(`${of.disk} was emptied`);
+    expect(findings).not.toContain('store-refuses');
     const first = await run();
     expect(first.code, first.stdout).toBe(0);
     expect(first.stdout).toContain(`${of.disk} was emptied: it held the backup ${id}`);
