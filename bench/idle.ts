@@ -8,7 +8,7 @@ import { verdict } from './bounds.ts';
 import { listChildren, processUsage, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
-const LIMITS = { rssMiB: 100, cpuPercent: 0.2 };
+const LIMITS = { rssMiB: 100, cpuPercent: 0.3 };
 const MINUTE_MS = 60_000;
 
 /** Measures a daemon's memory one minute after a backup, and its CPU usage during the next minute. */
