@@ -2,7 +2,7 @@
 import { dataKey, filesKey } from '../format/object-keys.ts';
 import { IMPORTED_LINEAGE, timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
-import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
+import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
 import { generationsOf, confirmedLineages } from './history/generations.ts';
 import { withImportTimes } from './history/import-times.ts';
 import { withLaggingMarked } from './history/lagging.ts';
@@ -17,9 +17,9 @@ import { isAfterRecovery, successionsOf, supersederOf } from './history/successi
 import { withEmptiedMarked } from './history/emptied.ts';
 import { cloneFactsOf, cloneLineagesOf, withClonesMarked } from './history/clones.ts';
 
-const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<Check['level']>[];
+const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<StoredCheck['level']>[];
 
-function depthOf(check: Check): number {
+function depthOf(check: StoredCheck): number {
   return LEVELS.indexOf(check.level!);
 }
 
@@ -191,7 +191,7 @@ function assembleBackup(
 
 /** Returns, for each level, the time of the last successful check at that level or higher. */
 function lastSuccessTimes(verifies: readonly FoundCheck[]): Copy['intactMs'] {
-  const times: Partial<Record<NonNullable<Check['level']>, number>> = {};
+  const times: Partial<Record<NonNullable<StoredCheck['level']>, number>> = {};
   for (const [depth, level] of LEVELS.entries()) {
     const last = verifies.find(({ check }) => check?.outcome === 'ok' && depthOf(check) >= depth);
     if (last !== undefined) times[level] = last.timeMs;
@@ -203,7 +203,7 @@ function lastSuccessTimes(verifies: readonly FoundCheck[]): Copy['intactMs'] {
  * Picks the newest check with a result. However, a success does not clear a failure at a higher level, and an
  * unreadable check counts as failed unless a newer check succeeded.
  */
-function verdictOf(verifies: readonly FoundCheck[]): { readonly failed: boolean; readonly check: Check | undefined } {
+function verdictOf(verifies: readonly FoundCheck[]): { readonly failed: boolean; readonly check: StoredCheck | undefined } {
   let cleared = -1;
   for (const { check } of verifies) {
     if (check === undefined) {
@@ -219,7 +219,7 @@ function proofIn(facts: readonly FoundCheck[]): Proof | undefined {
 }
 
 /** Every store has a copy of each drill result, so duplicates are removed. */
-function drillsIn(facts: readonly FoundCheck[]): readonly Check[] {
+function drillsIn(facts: readonly FoundCheck[]): readonly StoredCheck[] {
   return distinct(facts.flatMap(({ kind, check }) => (kind === 'drill' && check !== undefined ? [check] : [])));
 }
 
@@ -292,6 +292,6 @@ function idOfObject(key: string): string {
   return key.slice(key.indexOf('/') + 1, key.indexOf('.'));
 }
 
-function distinct<T extends Acceptance | Check>(facts: readonly T[]): T[] {
+function distinct<T extends Acceptance | StoredCheck>(facts: readonly T[]): T[] {
   return [...new Map(facts.map((each) => [JSON.stringify(each), each])).values()];
 }

@@ -5,7 +5,7 @@ import { IMPORTED_LINEAGE, type RandomBytes } from '../format/ids.ts';
 import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/object-keys.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
-import type { Acceptance, Check } from '../format/types.ts';
+import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
 import type { Store } from '../store/types.ts';
 import type { Backup, Catalog } from './types.ts';
@@ -40,12 +40,12 @@ const SLOW_STORE_TIMEOUT_MS = 15_000;
 export async function writeCheck(
   stores: readonly Store[],
   cluster: string,
-  fields: Pick<Check, 'kind' | 'id'> &
-    Partial<Pick<Check, 'store' | 'level' | 'outcome' | 'proof' | 'drill' | 'reason' | 'objects' | 'manifest'>>,
+  fields: Pick<StoredCheck, 'kind' | 'id'> &
+    Partial<Pick<StoredCheck, 'store' | 'level' | 'outcome' | 'proof' | 'drill' | 'reason' | 'objects' | 'manifest'>>,
   context: FactContext,
 ): Promise<readonly FactOutcome[]> {
   const { now, tool, random, signer } = context;
-  const check: Check = { schema: FACT_SCHEMA, time: now.toISOString(), tool, ...fields, ...(signer && { cluster }) };
+  const check: StoredCheck = { schema: FACT_SCHEMA, time: now.toISOString(), tool, ...fields, ...(signer && { cluster }) };
   return putEverywhere(stores, checkKey(cluster, check.id, now, check.kind, random), encodeCheck(check, signer), context);
 }
 
@@ -54,7 +54,7 @@ export async function writeCheck(
  * ones, even if another host's clock was ahead.
  */
 export async function dateAfterStoredChecks(
-  kinds: readonly Check['kind'][],
+  kinds: readonly StoredCheck['kind'][],
   stores: readonly Store[],
   { cluster, id }: Pick<Backup, 'cluster' | 'id'>,
   context: FactContext,

@@ -6,7 +6,7 @@ import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { readCatalog } from './read.ts';
 import { retentionView } from './retention-view.ts';
-import type { Check, Manifest } from '../format/types.ts';
+import type { StoredCheck, Manifest } from '../format/types.ts';
 import type { Backup, Catalog } from './types.ts';
 
 const { signal } = new AbortController();
@@ -392,7 +392,7 @@ describe('unexpected objects', () => {
     expect(store.calls).toEqual(['list prod/']);
   });
 
-  test.each<[string, Partial<Manifest>, Partial<Check> | undefined, boolean]>([
+  test.each<[string, Partial<Manifest>, Partial<StoredCheck> | undefined, boolean]>([
     ['proved when it was taken', { proof: PROOF }, undefined, true],
     ['opened when it was taken, although no member could be queried', { keyCount: 3, unproved: NO_ROOT }, undefined, true],
     ['opened when it was taken, but failed a later check', { keyCount: 3 }, { level: 'stored', outcome: 'failed' }, false],

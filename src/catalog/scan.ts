@@ -3,7 +3,7 @@ import { WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/object-keys.ts';
 import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../format/manifest.ts';
-import type { Acceptance, Check, Manifest } from '../format/types.ts';
+import type { Acceptance, StoredCheck, Manifest } from '../format/types.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObjects, CatalogCache } from './cache.ts';
 import { openReader, type ReaderOptions } from './small-objects.ts';
@@ -24,10 +24,10 @@ export interface FoundCheck {
   readonly key: string;
   readonly modified: Date;
   readonly id: string;
-  readonly kind: Check['kind'];
+  readonly kind: StoredCheck['kind'];
   readonly timeMs: number;
   /** Undefined if the check is unreadable. The catalog then assumes the worst case that the object key allows. */
-  readonly check: Check | undefined;
+  readonly check: StoredCheck | undefined;
 }
 
 export interface StoreScan {

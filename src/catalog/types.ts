@@ -1,7 +1,7 @@
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import type { TimeUncertainty } from './history/time-uncertainty.ts';
 import type { Difference } from './majority.ts';
-import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
+import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
 
 /** Snapshots imported from other tools do not count for schedules, backup ages and generations. */
 export function isImported({ manifest }: Pick<Backup, 'manifest'>): boolean {
@@ -22,9 +22,9 @@ export interface Copy {
   /** The state of the host files, if this store should have them. A wrong size and damage that a check found also count as `missing`. */
   readonly files?: 'present' | 'missing';
   /** The newest verify check, or an older check that failed at a level that no later check reached. */
-  readonly check: Check | undefined;
+  readonly check: StoredCheck | undefined;
   /** For each level, the time of the last success at that level or higher, in epoch ms. */
-  readonly intactMs: Readonly<Partial<Record<NonNullable<Check['level']>, number>>>;
+  readonly intactMs: Readonly<Partial<Record<NonNullable<StoredCheck['level']>, number>>>;
   /** The content was read successfully, during the backup or later, and no check has failed since. */
   readonly verified: boolean;
 }
@@ -75,7 +75,7 @@ export interface Backup {
   /** The proof from the manifest, or from a later hash comparison with the members. */
   readonly proof: Proof | undefined;
   /** Drill results, newest first. */
-  readonly drills: readonly Check[];
+  readonly drills: readonly StoredCheck[];
 }
 
 /**

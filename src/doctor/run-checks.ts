@@ -23,7 +23,7 @@ import { readMetricsSamples } from './metrics-sample.ts';
 import { verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
 import { listChangeLog, storedSource } from './stored-backups.ts';
-import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
+import type { DoctorCheck, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { assessStored } from '../backup/succession/with-catalog.ts';
@@ -31,7 +31,7 @@ import type { SuccessionState } from '../backup/succession/types.ts';
 import { assessChecks } from './assessment/assess.ts';
 import { isOutage } from './assessment/outage.ts';
 
-const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
+const ALL_CHECKS: readonly DoctorCheck[] = [leadership, members, quota, certificates, upgrade, backups];
 
 export interface DoctorOptions extends Pick<CheckContext, 'by'> {
   readonly checks: readonly CheckName[];

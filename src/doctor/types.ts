@@ -110,7 +110,7 @@ export interface CheckContext {
   readonly context: JobContext;
 }
 
-export interface Check {
+export interface DoctorCheck {
   readonly name: CheckName;
   /** @throws only when the signal aborts */
   run(checkContext: CheckContext): Promise<CheckReport>;

@@ -7,7 +7,7 @@ import { checkConfiguredCertificates } from './checks/certificates.ts';
 import { findLocalMembers } from './local-members.ts';
 import { restartHazards } from './members/next-restart.ts';
 import { reportOf } from './report.ts';
-import type { Check, CheckReport, Finding, CheckContext } from './types.ts';
+import type { DoctorCheck, CheckReport, Finding, CheckContext } from './types.ts';
 import { outageFinding, outageSummary } from './assessment/outage.ts';
 
 /** A placeholder view for a cluster about which nothing is known. */
@@ -46,7 +46,7 @@ export async function diagnoseProbeError(
 export async function checkUnreachableCluster(
   checkContext: CheckContext,
   error: Error,
-  checks: readonly Check[],
+  checks: readonly DoctorCheck[],
   isKnownDown = false,
 ): Promise<CheckReport[]> {
   const code = error instanceof WardenError ? error.code : '';

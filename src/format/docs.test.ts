@@ -7,7 +7,7 @@ import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES } f
 import { encodeRestoreRecord, RESTORE_RECORD_FIELDS, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
 import { MAX_TEXT_LENGTH } from './json-readers.ts';
 import { SUCCESSION_FIELDS } from './succession.ts';
-import type { Acceptance, Check, Manifest } from './types.ts';
+import type { Acceptance, StoredCheck, Manifest } from './types.ts';
 
 const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');
 
@@ -71,7 +71,7 @@ const fullCheck = {
   objects: ['d'.repeat(64)],
   cluster: 'prod',
   signature: 'x',
-} as Required<Check>;
+} as Required<StoredCheck>;
 const fullRestore = sampleRestore({ filtered: true }) as Required<RestoreRecord>;
 const fullAcceptance: Required<Acceptance> = {
   ...sampleAcceptance(),

@@ -4,7 +4,7 @@ import { WardenError } from '../errors.ts';
 import { sampleAcceptance, sampleCheck, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
 import { decodeAcceptance, decodeCheck, encodeAcceptance, encodeCheck, FACT_MAX_BYTES } from './facts.ts';
 import { acceptanceKey, checkKey } from './object-keys.ts';
-import type { Check } from './types.ts';
+import type { StoredCheck } from './types.ts';
 
 const id = '20261122T100000123Z-k3f9qa';
 const random = seededBytes(3);
@@ -66,7 +66,7 @@ describe('checks', () => {
 
   test('arbitrary bytes cause only the documented error', () => {
     fc.assert(
-      fc.property(fc.constantFrom<keyof Check>('kind', 'id', 'time', 'level', 'reason'), fc.jsonValue(), (name, value) => {
+      fc.property(fc.constantFrom<keyof StoredCheck>('kind', 'id', 'time', 'level', 'reason'), fc.jsonValue(), (name, value) => {
         for (const decode of [
           () => decodeCheck(json({ ...verify, [name]: value }), key),
           () => decodeAcceptance(json({ ...acceptance, [name]: value }), acceptanceAt),

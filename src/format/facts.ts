@@ -26,7 +26,7 @@ import {
   type Fields,
   type Reader,
 } from './json-readers.ts';
-import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type Check, type DrillStats } from './types.ts';
+import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type StoredCheck, type DrillStats } from './types.ts';
 
 export const FACT_SCHEMA = 1;
 
@@ -47,7 +47,7 @@ export const DRILL_FIELDS: Fields<DrillStats> = {
   etcd: optional(text),
 };
 
-export const CHECK_FIELDS: Fields<Check> = {
+export const CHECK_FIELDS: Fields<StoredCheck> = {
   schema: integer,
   kind: oneOf(...CHECK_KINDS),
   id,
@@ -82,11 +82,11 @@ export const ACCEPTANCE_FIELDS: Fields<Acceptance> = {
   signature: optional(text),
 };
 
-const readCheckFields = record<Check>(CHECK_FIELDS);
+const readCheckFields = record<StoredCheck>(CHECK_FIELDS);
 const readAcceptanceFields = record<Acceptance>(ACCEPTANCE_FIELDS);
 
 /** @throws WardenError `manifest-invalid` if readers would reject the check */
-export function encodeCheck(check: Check, signer?: Signer): Buffer {
+export function encodeCheck(check: StoredCheck, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeCheck({ ...check, signature }), signer);
   return serialize(readCheck(withSanitizedReason(check)));
 }
@@ -101,7 +101,7 @@ export function encodeAcceptance(acceptance: Acceptance, signer?: Signer): Buffe
  * The object key must contain the same kind, ID and time as the check.
  * @throws WardenError `manifest-invalid` and no other error, for any input
  */
-export function decodeCheck(bytes: Uint8Array, key: string): Check {
+export function decodeCheck(bytes: Uint8Array, key: string): StoredCheck {
   const check = readCheck(parseFact(bytes, FACT_MAX_BYTES));
   const parsed = parseKey(key);
   if (parsed?.type !== 'check' || parsed.id !== check.id || parsed.kind !== check.kind || parsed.timeMs !== Date.parse(check.time)) {
@@ -132,7 +132,7 @@ function parseFact(bytes: Uint8Array, maxBytes: number): unknown {
   return value;
 }
 
-function readCheck(value: unknown): Check {
+function readCheck(value: unknown): StoredCheck {
   const check = readCheckFields(value, '');
   const { kind, store, level, outcome } = check;
   if (kind !== 'verify' && kind !== 'drill') return check;

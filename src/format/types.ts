@@ -196,7 +196,7 @@ export const CHECK_KINDS = ['verify', 'drill', 'suspect', 'hold', 'release'] as 
 export type CheckKind = (typeof CHECK_KINDS)[number];
 
 /** A fact recorded after a backup, stored as `checks/<id>/<UTC>-<kind>-<random>.json`. The newest of a kind wins. */
-export interface Check {
+export interface StoredCheck {
   readonly schema: number;
   readonly kind: CheckKind;
   readonly id: string;

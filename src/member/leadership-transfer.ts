@@ -1,4 +1,4 @@
-import { WardenError } from '../errors.ts';
+import { refused, type WardenError } from '../errors.ts';
 import { transferLeadership } from '../etcd/client/leadership-transfer.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { withMember } from '../etcd/client/member-client.ts';
@@ -23,7 +23,7 @@ export async function transferLeadershipFrom(view: ClusterView, member: Member, 
   const { access, context, timeoutMs = TRANSFER_TIMEOUT_MS } = options;
   const { signal } = context;
   const [from, successor] = [labelOf(member), successorIn(view, member)];
-  if (successor === undefined) throw refused(`${from} is the leader, and no other voter can take over`);
+  if (successor === undefined) throw transferRefused(`${from} is the leader, and no other voter can take over`);
   const to = labelOf(successor);
   context.progress({ step: 'move-leader', subject: to, message: `transferring leadership from ${from} to ${to}` });
   const moved = await transferLeadership({
@@ -36,9 +36,9 @@ export async function transferLeadershipFrom(view: ClusterView, member: Member, 
     signal,
   });
   if ('view' in moved) return moved.view;
-  throw refused(`${from} is still the leader after the leadership transfer to ${to}: ${moved.reason}`);
+  throw transferRefused(`${from} is still the leader after the leadership transfer to ${to}: ${moved.reason}`);
 }
 
-function refused(message: string): WardenError {
-  return new WardenError('refused', message, { hint: 'no member was removed; check for an overloaded or partitioned member' });
+function transferRefused(message: string): WardenError {
+  return refused(message, 'no member was removed; check for an overloaded or partitioned member');
 }

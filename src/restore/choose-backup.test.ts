@@ -8,7 +8,7 @@ import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { encodeManifest } from '../format/manifest.ts';
-import type { Check, Manifest } from '../format/types.ts';
+import type { StoredCheck, Manifest } from '../format/types.ts';
 import { chooseBackup, olderBackupsHint, type BackupSelector, type ChosenBackup } from './choose-backup.ts';
 
 const { signal } = new AbortController();
@@ -23,7 +23,7 @@ interface Fixture {
 
 /** Seeds one backup per argument, oldest first, each with its check result if given. */
 async function createFixture(
-  ...all: readonly (ManifestFields & { readonly check?: Partial<Check> & Pick<Check, 'kind'> })[]
+  ...all: readonly (ManifestFields & { readonly check?: Partial<StoredCheck> & Pick<StoredCheck, 'kind'> })[]
 ): Promise<Fixture> {
   const store = memoryStore('local');
   const backups = all.map(({ check, ...fields }) => {

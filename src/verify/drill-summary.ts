@@ -1,6 +1,6 @@
 /** Summarizes the recorded restore drills of one store. */
 import { isImported, type Catalog } from '../catalog/types.ts';
-import type { Check, DrillStats } from '../format/types.ts';
+import type { StoredCheck, DrillStats } from '../format/types.ts';
 
 export interface DrillSummary {
   readonly store: string;
@@ -37,7 +37,7 @@ export function drillsOn({ backups }: Catalog, store: string): DrillSummary {
   };
 }
 
-function drillRecordOf({ id, time, outcome = 'inconclusive', reason, code, drill }: Check): DrillRecord {
+function drillRecordOf({ id, time, outcome = 'inconclusive', reason, code, drill }: StoredCheck): DrillRecord {
   return { atMs: Date.parse(time), id, outcome, reason, code, ...drill };
 }
 

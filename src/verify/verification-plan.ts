@@ -4,7 +4,7 @@
  */
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import { parseKey } from '../format/object-keys.ts';
-import type { Check } from '../format/types.ts';
+import type { StoredCheck } from '../format/types.ts';
 import { isArchivedResult } from './drill-summary.ts';
 import { isImported, type Backup, type Catalog, type Copy } from '../catalog/types.ts';
 
@@ -74,7 +74,7 @@ interface StoredCopy {
 /** Whether the last check found the data in an archive tier, in which case no success is expected. */
 function isArchived(copies: readonly StoredCopy[]): boolean {
   const checks = copies.flatMap(({ copy }) => copy.check ?? []);
-  const last = checks.reduce<Check | undefined>((a, b) => (a === undefined || b.time > a.time ? b : a), undefined);
+  const last = checks.reduce<StoredCheck | undefined>((a, b) => (a === undefined || b.time > a.time ? b : a), undefined);
   return last !== undefined && isArchivedResult(last);
 }
 

@@ -23,12 +23,12 @@ import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
-import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
+import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { identifyGeneration } from '../../changes/own-generation.ts';
 
-export const backups: Check = {
+export const backups: DoctorCheck = {
   name: 'backups',
   async run(checkContext) {
     const { cluster, context, by } = checkContext;

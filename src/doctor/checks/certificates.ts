@@ -14,9 +14,9 @@ import { type LocalCertificates, readLocalCertificates, usedCertificatesOf, with
 import type { ObservedCertificate } from '../certificates/types.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { reportOf } from '../report.ts';
-import type { Check, CheckReport } from '../types.ts';
+import type { DoctorCheck, CheckReport } from '../types.ts';
 
-export const certificates: Check = {
+export const certificates: DoctorCheck = {
   name: 'certificates',
   async run(checkContext) {
     const { cluster, view, context } = checkContext;

@@ -12,9 +12,9 @@ import type { ElectionCount } from '../leadership/leader-changes.ts';
 import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/evaluate.ts';
 import { planLeadershipSteps } from '../leadership/steps.ts';
 import { reportOf } from '../report.ts';
-import type { Check, Finding, CheckContext } from '../types.ts';
+import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 
-export const leadership: Check = {
+export const leadership: DoctorCheck = {
   name: 'leadership',
   async run(checkContext) {
     const { view, by, context } = checkContext;

@@ -15,10 +15,10 @@ import { findClosedPeerPorts } from '../members/peer-probe.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
-import type { Check, Finding, CheckContext } from '../types.ts';
+import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 import { evaluateSuccession } from '../members/succession.ts';
 
-export const members: Check = {
+export const members: DoctorCheck = {
   name: 'members',
   async run(checkContext) {
     const { view, by, state, context, samples, succession, cluster } = checkContext;

@@ -12,9 +12,9 @@ import { warningFinding } from '../quota/warnings.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import { wardenCommand } from '../rolling/command-builders.ts';
-import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
+import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
 
-export const quota: Check = { name: 'quota', run };
+export const quota: DoctorCheck = { name: 'quota', run };
 
 async function run(checkContext: CheckContext): Promise<CheckReport> {
   const { context, cluster, by } = checkContext;

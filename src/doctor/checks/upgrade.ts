@@ -4,13 +4,13 @@
  */
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { reportOf } from '../report.ts';
-import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
+import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
 import { checkUpgrade } from '../upgrade/preflight.ts';
 import { evaluateRunningReleases, nameAndId, versionsText } from '../upgrade/evaluate-members.ts';
 import { type BackupLists, compareNewestBackup } from '../upgrade/newest-backup.ts';
 import { mustUpdateFirst, parseTarget, releaseOf, recommendedRelease } from '../upgrade/releases.ts';
 
-export const upgrade: Check = {
+export const upgrade: DoctorCheck = {
   name: 'upgrade',
   async run(checkContext) {
     const { upgradeTo } = checkContext;

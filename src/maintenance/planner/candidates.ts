@@ -1,6 +1,6 @@
 /** Determines which members should be defragmented, and what prevents that for each of them. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { checkOf, isRefused, refused, type ManualCommands, type Check } from './check.ts';
+import { checkOf, isRefused, refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
 import { forbiddenFor } from './gates-versions.ts';
 import { freeSpaceHint } from './live-data.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
@@ -33,7 +33,7 @@ export interface Candidate {
   readonly member: MemberState;
   /** Undefined if the member needs no defragmentation. */
   readonly why: string | undefined;
-  readonly checks: readonly Check[];
+  readonly checks: readonly RuleCheck[];
 }
 
 const SETTLED: ReadonlySet<Rule> = new Set<Rule>(['not-needed', 'nothing-to-gain', 'cooldown', 'done']);
@@ -56,14 +56,14 @@ export function isSettled({ why, checks }: Candidate): boolean {
 }
 
 /** Returns why the member should be defragmented, or the check that explains why not. */
-function needOf(member: MemberState, reason: Reason, view: View): string | Check {
+function needOf(member: MemberState, reason: Reason, view: View): string | RuleCheck {
   if (isDone(member, view)) return checkOf('done', 'passed', `${member.name} was defragmented in this round`, { member: member.name });
   if (reason === 'requested') return 'requested manually';
   if (reason === 'recovery') return needInRecovery(member, view);
   const need = needByThresholds(member, view);
   if (reason !== 'routine' || typeof need !== 'string') return need;
   const objection = whyNotWorthPause(member, view);
-  return objection === undefined ? need : refused('not-needed', `${need}, but ${objection}`, { member: member.name });
+  return objection === undefined ? need : refusedCheck('not-needed', `${need}, but ${objection}`, { member: member.name });
 }
 
 /** etcd reuses free pages, so a member that crosses a threshold is not always in danger. */
@@ -87,7 +87,7 @@ function whyClusterNeedsNoPause(member: MemberState, { policy, state, up }: View
   return urgent && `${urgent.name} is more urgent`;
 }
 
-function needByThresholds(member: MemberState, { policy, state }: View): string | Check {
+function needByThresholds(member: MemberState, { policy, state }: View): string | RuleCheck {
   const { name } = member;
   const sizes = sizesOf(member);
   const free = freeBytes(sizes);
@@ -95,28 +95,28 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
   const text = near
     ? `${name} uses ${shareText(quotaShareOf(sizes))} of its quota of ${formatBytes(sizes.quotaBytes!)}`
     : `${name} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
-  if (!near && !isFragmented(sizes, policy)) return refused('not-needed', `${text}, which needs no defragmentation`, { member: name });
+  if (!near && !isFragmented(sizes, policy)) return refusedCheck('not-needed', `${text}, which needs no defragmentation`, { member: name });
   if (isAboutToRaiseNoSpace(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
   if (cannotWait(member, state, policy)) return `${text}: its file is about to reach the quota`;
   if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
-  return refused('nothing-to-gain', message, {
+  return refusedCheck('nothing-to-gain', message, {
     member: name,
     ...(near && !isCutShort(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
   });
 }
 
 /** Members that are not too full can wait until the cluster accepts writes again. */
-function needInRecovery(member: MemberState, view: View): string | Check {
+function needInRecovery(member: MemberState, view: View): string | RuleCheck {
   const { policy } = view;
   const { name, dbSizeInUse } = member;
   const sizes = sizesInRecovery(member, view);
   const limit = `${shareText(policy.quotaShare)} of its quota`;
-  if (!isNearQuota(sizes, policy)) return refused('not-needed', `${name} is already below ${limit}`, { member: name });
+  if (!isNearQuota(sizes, policy)) return refusedCheck('not-needed', `${name} is already below ${limit}`, { member: name });
   if (!wouldFill(dbSizeInUse, sizes, policy)) return `NOSPACE is active, and defragmentation will bring ${name} below ${limit}`;
   const inUse = formatBytes(dbSizeInUse);
   if (!hasTrialFailed(view)) return `NOSPACE is active, and ${name} may have less in use than the ${inUse} that it reports`;
-  return refused('nothing-to-gain', `${name} has ${inUse} in use: defragmentation will not bring it below ${limit}`, {
+  return refusedCheck('nothing-to-gain', `${name} has ${inUse} in use: defragmentation will not bring it below ${limit}`, {
     member: name,
     hint: (commands) => `${freeSpaceHint(view, commands)}, or raise the quota`,
   });
@@ -145,7 +145,7 @@ function hasTrialFailed(view: View): boolean {
   });
 }
 
-function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
+function obstacles(member: MemberState, reason: Reason, view: View): readonly RuleCheck[] {
   const forbidden = [...forbiddenFor(member, view), diskSpace(member, view)];
   if (reason === 'recovery' || cannotWait(member, view.state, view.policy)) return [...forbidden, ...snapshotStream(member)];
   const skipsCooldown = reason === 'requested' || isRelievedByDefrag(sizesOf(member), view.policy);
@@ -153,27 +153,27 @@ function obstacles(member: MemberState, reason: Reason, view: View): readonly Ch
 }
 
 /** Defragmentation waits for the slowest reader, and the member is blocked until then. */
-function snapshotStream(member: MemberState): readonly Check[] {
+function snapshotStream(member: MemberState): readonly RuleCheck[] {
   if (!isStreaming(member)) return [];
   const { name } = member;
   const message = `another client is still reading a snapshot from ${name}; defragmentation would block ${name} until that finishes`;
   return [
-    refused('foreign-snapshot', message, {
+    refusedCheck('foreign-snapshot', message, {
       member: name,
       hint: 'stop that client, such as a backup cron job or a hung `etcdctl snapshot save`',
     }),
   ];
 }
 
-function cooldown({ id, name }: MemberState, { state, policy }: View): readonly Check[] {
+function cooldown({ id, name }: MemberState, { state, policy }: View): readonly RuleCheck[] {
   const atMs = state.past.defrags[id]?.atMs;
   if (atMs === undefined || !isWithin(atMs, policy.cooldownMs, state.nowMs)) return [];
   const ago = formatDurationShort(Math.max(0, state.nowMs - atMs));
   const message = `${name} was defragmented ${ago} ago; maintenance.cooldown is ${formatDurationShort(policy.cooldownMs)}`;
-  return [refused('cooldown', message, { member: name, againMs: atMs + policy.cooldownMs })];
+  return [refusedCheck('cooldown', message, { member: name, againMs: atMs + policy.cooldownMs })];
 }
 
-function longPause(member: MemberState, view: View): readonly Check[] {
+function longPause(member: MemberState, view: View): readonly RuleCheck[] {
   const { window } = view.state;
   const { name, dbSizeInUse, rate } = member;
   const predictedMs = predictedPauseMs(member);
@@ -190,17 +190,17 @@ function longPause(member: MemberState, view: View): readonly Check[] {
     window.configured
       ? `wait for the maintenance window${due === undefined ? '' : `, or run ${due} now`}`
       : `set \`maintenance.window\`, or raise \`maintenance.maxFreeze\`${due === undefined ? '' : `, or use ${due}`}`;
-  return [refused('freeze-too-long', message, { member: name, hint, againMs: window.nextMs })];
+  return [refusedCheck('freeze-too-long', message, { member: name, hint, againMs: window.nextMs })];
 }
 
-function outsideWindow(member: MemberState, view: View): readonly Check[] {
+function outsideWindow(member: MemberState, view: View): readonly RuleCheck[] {
   const { window } = view.state;
   // Near the quota there is no time to wait.
   if (!window.configured || window.open || isConfirmed(view) || isNearQuota(sizesOf(member), view.policy)) return [];
   const { name } = member;
   const message = `${name} is not near its quota, so its defragmentation waits for the maintenance window`;
   return [
-    refused('outside-window', message, {
+    refusedCheck('outside-window', message, {
       member: name,
       hint: ({ due }) => due && `to defragment now, run ${due}`,
       againMs: window.nextMs,

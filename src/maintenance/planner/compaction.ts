@@ -1,7 +1,7 @@
 /** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { checkOf, isRefused, refused, unlessRefused, type Check, type Decision } from './check.ts';
+import { checkOf, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from './check.ts';
 import { awaitCompaction, compacting } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { newestRevisionWarnings } from './gates-versions.ts';
@@ -21,13 +21,13 @@ export function routineCompaction(view: View): Decision {
   const { refusal: left, keep = policy.keep } = compactorOf(view);
   if (left !== undefined) return { checks: [...gates, left], reasons: [left], complete: true };
   const target = compactTo(keep, state);
-  const settled = (check: Check): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
-  if (target.rule !== undefined) return settled(refused(target.rule, target.message, { hint: target.hint }));
+  const settled = (check: RuleCheck): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
+  if (target.rule !== undefined) return settled(refusedCheck(target.rule, target.message, { hint: target.hint }));
   const gain = target.revision - (state.compactRevision ?? 0n);
   const part = (state.revision - target.revision) / MIN_FRACTION_DIVISOR;
   const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
   if (gain < minimum)
-    return settled(refused('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}`));
+    return settled(refusedCheck('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}`));
   return compact(target.revision, `${gain} revisions are older than ${keepText(keep)}`, gates, { routine: true });
 }
 
@@ -41,11 +41,11 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
       : [
           yes
             ? checkOf('kubernetes-compacts', 'overridden', `${message}; --yes allows this`)
-            : refused('kubernetes-compacts', message, { hint: 'use `--yes` to compact anyway' }),
+            : refusedCheck('kubernetes-compacts', message, { hint: 'use `--yes` to compact anyway' }),
         ];
   const target = compactTo(keep, view.state);
   if (target.rule !== undefined) {
-    const check = refused(target.rule, target.message, { hint: target.hint });
+    const check = refusedCheck(target.rule, target.message, { hint: target.hint });
     // If nothing is older, the request is fulfilled: a nightly cron job must not fail.
     return { checks: [...gates, ...kubernetes, check], reasons: [check], complete: target.rule === 'keeps-everything' };
   }
@@ -94,28 +94,28 @@ function needsFullCompaction(view: View): boolean {
   return hasHistory && !isFullyCompacted && up.some((member) => wouldFill(member.dbSizeInUse, sizesInRecovery(member, view), policy));
 }
 
-export function configuredHistory(view: View): readonly Check[] {
+export function configuredHistory(view: View): readonly RuleCheck[] {
   const { state, policy } = view;
   if (!policy.binding.emergencyKeep || !needsFullCompaction(view)) return [];
   const { revisions, ms } = policy.emergencyKeep;
   const message = `maintenance.emergencyKeep (${formatDurationShort(ms)}) and maintenance.emergencyKeepRevisions (${revisions}) are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
   return [
-    refused('keeps-everything', message, {
+    refusedCheck('keeps-everything', message, {
       hint: ({ all }) => `lower these options${all === undefined ? '' : `, or remove all history this once: ${all}`}`,
     }),
   ];
 }
 
-function compact(revision: bigint, why: string, checks: readonly Check[], flags: { newest?: true; routine?: true } = {}): Decision {
+function compact(revision: bigint, why: string, checks: readonly RuleCheck[], flags: { newest?: true; routine?: true } = {}): Decision {
   const action: Action = { kind: 'compact', revision: String(revision), why, ...flags };
   return unlessRefused(action, checks);
 }
 
 /** A compaction continues after etcd has responded. It has finished when no member is compacting. */
-function afterCompaction(view: View, gates: readonly Check[]): Decision {
+function afterCompaction(view: View, gates: readonly RuleCheck[]): Decision {
   const running = compacting(view);
   const checks = [...gates, running];
-  if (!isRefused(running)) return { checks, reasons: [refused('done', 'the history was compacted in this round')], complete: true };
+  if (!isRefused(running)) return { checks, reasons: [refusedCheck('done', 'the history was compacted in this round')], complete: true };
   const refusals = gates.filter(isRefused);
   return { ...(refusals.length > 0 ? {} : { action: awaitCompaction(view) }), checks, reasons: [...refusals, running] };
 }

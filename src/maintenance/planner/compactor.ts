@@ -1,6 +1,6 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
-import { refused, type Check } from './check.ts';
+import { refusedCheck, type RuleCheck } from './check.ts';
 import { keepText, revisionBefore } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
 import type { View } from './view.ts';
@@ -31,7 +31,7 @@ const OWN_SETTING = 'maintenance.keep';
 
 export interface Compactor {
   /** Why etcd-warden does not compact routinely. Undefined if it does. */
-  readonly refusal?: Check;
+  readonly refusal?: RuleCheck;
   /** The history that the cluster's owner wants, if that is known. */
   readonly keep?: Keep;
   /** Where the owner changes that. */
@@ -40,18 +40,19 @@ export interface Compactor {
 
 export function compactorOf({ policy, state }: Pick<View, 'policy' | 'state'>): Compactor {
   const warden = { keep: policy.keep, setting: OWN_SETTING };
-  if (policy.compaction === 'off') return { refusal: refused('compaction-off', 'maintenance.compaction is off'), setting: OWN_SETTING };
+  if (policy.compaction === 'off')
+    return { refusal: refusedCheck('compaction-off', 'maintenance.compaction is off'), setting: OWN_SETTING };
   if (policy.compaction === 'on') return warden;
 
   const kubernetes = kubernetesText(state);
   if (kubernetes !== undefined)
-    return { refusal: refused('kubernetes-compacts', kubernetes, OVERRIDE), setting: '--etcd-compaction-interval of the API server' };
+    return { refusal: refusedCheck('kubernetes-compacts', kubernetes, OVERRIDE), setting: '--etcd-compaction-interval of the API server' };
 
   const { autoCompaction: keep } = state;
   if (typeof keep === 'object' && !policy.binding.keep) {
     const setting = '--auto-compaction-retention';
     if (isRetentionIgnored(keep, state)) return { keep, setting };
-    return { refusal: refused('etcd-compacts', `etcd is set to keep ${keepText(keep)} (${setting})`, OVERRIDE), keep, setting };
+    return { refusal: refusedCheck('etcd-compacts', `etcd is set to keep ${keepText(keep)} (${setting})`, OVERRIDE), keep, setting };
   }
 
   const refusal = unknownRevision(state) ?? (policy.binding.keep ? keepsLessThanADay(state) : stillObserving(state));
@@ -83,19 +84,19 @@ export function kubernetesText({ kubernetes }: ClusterState): string | undefined
     : 'Kubernetes may compact this cluster: the key compact_rev_key could not be read';
 }
 
-function unknownRevision({ compactRevision }: ClusterState): Check | undefined {
+function unknownRevision({ compactRevision }: ClusterState): RuleCheck | undefined {
   if (compactRevision !== undefined) return undefined;
   const message = 'cannot read the compacted revision, so it is unknown whether etcd compacts automatically';
-  return refused('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
+  return refusedCheck('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
 }
 
 /** An explicit `maintenance.keep` yields only to a compactor that keeps less than a day. */
-function keepsLessThanADay(state: ClusterState): Check | undefined {
+function keepsLessThanADay(state: ClusterState): RuleCheck | undefined {
   const { compactRevision = 0n } = state;
   return isCompactedByOther(state) && !isADayOld(compactRevision, state) ? compactedByOther(compactRevision) : undefined;
 }
 
-function stillObserving(state: ClusterState): Check | undefined {
+function stillObserving(state: ClusterState): RuleCheck | undefined {
   if (isOwnCompaction(state)) return undefined;
   const foreign = foreignCompactionOf(state);
   const leftMs = takeoverTimeOf(foreign, state) - state.nowMs;
@@ -104,7 +105,7 @@ function stillObserving(state: ClusterState): Check | undefined {
   const message = hasBacklog(state)
     ? `etcd's --auto-compaction-retention cannot be seen from here; regular compaction begins in ${formatDurationShort(leftMs)}, unless something else compacts`
     : `the history has fewer than ${MIN_REVISIONS} revisions, so nothing is compacted`;
-  return refused('no-time-known', message, hasBacklog(state) ? { hint: 'to compact without waiting, set `maintenance.keep`' } : {});
+  return refusedCheck('no-time-known', message, hasBacklog(state) ? { hint: 'to compact without waiting, set `maintenance.keep`' } : {});
 }
 
 function takeoverTimeOf({ atMs, revision, isRepeated }: ForeignCompaction, state: ClusterState): number {
@@ -119,8 +120,12 @@ function takeoverTimeOf({ atMs, revision, isRepeated }: ForeignCompaction, state
   return Math.max(atMs, past.compaction?.atMs ?? 0, ...startsMs) + TAKEOVER_AFTER_MS.regular;
 }
 
-function compactedByOther(revision: bigint): Check {
-  return refused('etcd-compacts', `etcd or another client compacts this cluster: it has compacted up to revision ${revision}`, OVERRIDE);
+function compactedByOther(revision: bigint): RuleCheck {
+  return refusedCheck(
+    'etcd-compacts',
+    `etcd or another client compacts this cluster: it has compacted up to revision ${revision}`,
+    OVERRIDE,
+  );
 }
 
 /** Returns the last compaction by someone else. It is the recorded object, unless the compacted revision has moved since. */

@@ -8,7 +8,7 @@
  */
 import { SLOW_READ_MS, successorAmong } from '../../etcd/cluster/voters.ts';
 import { candidatesAmong, isReady, isSettled, type Candidate, type Reason } from './candidates.ts';
-import { isRefused, passed, refused, type Check, type Decision } from './check.ts';
+import { isRefused, passedCheck, refusedCheck, type RuleCheck, type Decision } from './check.ts';
 import { gatesFor } from './gates.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
 import { freeBytes } from './thresholds.ts';
@@ -43,14 +43,14 @@ export function awaitCompaction({ members }: View): Action {
   return { kind: 'await-compaction', members: members.filter((member) => member.compacting).map(({ id }) => id) };
 }
 
-export function compacting({ members }: View): Check {
+export function compacting({ members }: View): RuleCheck {
   const busy = members.filter((member) => member.compacting);
   return busy.length === 0
-    ? passed('compacting', 'no member is compacting')
-    : refused('compacting', `still compacting: ${namesOf(busy)}`, { hint: 'wait until the compaction finishes' });
+    ? passedCheck('compacting', 'no member is compacting')
+    : refusedCheck('compacting', `still compacting: ${namesOf(busy)}`, { hint: 'wait until the compaction finishes' });
 }
 
-function nextAmong(candidates: readonly Candidate[], view: View): Action | Check | undefined {
+function nextAmong(candidates: readonly Candidate[], view: View): Action | RuleCheck | undefined {
   const ready = candidates.filter(isReady).sort((a, b) => gainRank(b.member) - gainRank(a.member));
   const follower = ready.find(({ member }) => member.id !== view.leader?.id);
   if (follower !== undefined) return defragment(follower, false);
@@ -63,7 +63,7 @@ function nextAmong(candidates: readonly Candidate[], view: View): Action | Check
     const why = `${name} is the leader and needs defragmentation; ${successor.name} is healthy and up to date`;
     return { kind: 'move-leader', from, to: successor.id, why };
   }
-  return refused('leader-stays', `${name} is the leader, and no other voter is healthy and fast enough to take over`, {
+  return refusedCheck('leader-stays', `${name} is the leader, and no other voter is healthy and fast enough to take over`, {
     member: name,
     hint: 'repair the other voters first; a leader is defragmented only if it is the only voter',
   });

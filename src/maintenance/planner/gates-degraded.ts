@@ -4,29 +4,29 @@
  * may be down for days.
  */
 import { formatDurationShort } from '../../util/units.ts';
-import { passed, refused, type Check, type Purpose } from './check.ts';
+import { passedCheck, refusedCheck, type RuleCheck, type Purpose } from './check.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
 import { isNearQuota, sizesInRecovery } from './thresholds.ts';
 import { isDone, namesOf, type View } from './view.ts';
 
-export function degradedGates(purpose: Purpose, view: View): readonly Check[] {
+export function degradedGates(purpose: Purpose, view: View): readonly RuleCheck[] {
   if (!view.degraded || view.request.kind !== 'routine' || view.down.length === 0) return [];
   if (purpose === 'disarm') return [backedUp(view)];
   return purpose === 'defrag' ? [backedUp(view), sameRevision(view), shortPauses(view)] : [];
 }
 
 /** If another disk fails during defragmentation, this backup has all the data. */
-export function backedUp({ state, down }: View): Check {
+export function backedUp({ state, down }: View): RuleCheck {
   const { backup, past, revision } = state;
   const isLater = backup?.noSpace === true && backup.atMs > (past.disarmedMs ?? -Infinity);
   if (backup !== undefined && (isLater || backup.revision === revision))
-    return passed('not-saved', 'a verified backup contains all writes');
+    return passedCheck('not-saved', 'a verified backup contains all writes');
   const message = `${namesOf(down)} is down, and no verified backup has been taken since NOSPACE was raised`;
   if (state.backupsOff === true)
-    return refused('not-saved', `${message}, because backups are off (backup.enabled)`, {
+    return refusedCheck('not-saved', `${message}, because backups are off (backup.enabled)`, {
       hint: ({ all }) => `start ${namesOf(down)}${all === undefined ? '' : `; or take a snapshot yourself, then run ${all}`}`,
     });
-  return refused('not-saved', message, {
+  return refusedCheck('not-saved', message, {
     hint: ({ all }) =>
       `the recovery continues after a backup, which the daemon and \`run --once\` take automatically${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
   });
@@ -36,26 +36,26 @@ export function backedUp({ state, down }: View): Check {
  * With a member down, only the remaining members have the latest data. A bug (etcd #17780) can also leave a member at
  * an older revision: it would reject a compaction to the latest revision, and its data would diverge from then on.
  */
-export function sameRevision({ members }: Pick<View, 'members'>): Check {
+export function sameRevision({ members }: Pick<View, 'members'>): RuleCheck {
   const responding = members.filter(({ reachable }) => reachable);
   if (new Set(responding.map(({ revision }) => revision)).size <= 1)
-    return passed('revisions-differ', 'all members report the same revision');
+    return passedCheck('revisions-differ', 'all members report the same revision');
   const reported = responding.map(({ name, revision }) => `${name} ${revision}`).join(', ');
-  return refused('revisions-differ', `members report different revisions (${reported}), so the latest revision is uncertain`, {
+  return refusedCheck('revisions-differ', `members report different revisions (${reported}), so the latest revision is uncertain`, {
     hint: 'if clients are deleting keys, this clears automatically; a member that stays behind has lost data: `etcd-warden member replace`',
   });
 }
 
 /** Checks all members up front, because recovery is pointless if one member cannot be defragmented. */
-function shortPauses(view: View): Check {
+function shortPauses(view: View): RuleCheck {
   const { up, policy, state } = view;
   const due = up.filter((member) => !isDone(member, view) && isNearQuota(sizesInRecovery(member, view), policy));
   const longestPauseMs = Math.max(0, ...due.map(predictedPauseMs));
   const limit = formatDurationShort(policy.maxFreezeMs);
   if (longestPauseMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))
-    return passed('freeze-too-long', `no pause exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);
+    return passedCheck('freeze-too-long', `no pause exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);
   const message = `the cluster would pause for ${formatDurationShort(longestPauseMs)}, because ${namesOf(view.down)} is down; maintenance.maxFreeze is ${limit}`;
-  return refused('freeze-too-long', message, {
+  return refusedCheck('freeze-too-long', message, {
     hint: ({ all }) =>
       `start ${namesOf(view.down)}, or raise \`maintenance.maxFreeze\`${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
     againMs: state.window.nextMs,

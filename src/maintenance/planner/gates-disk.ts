@@ -4,7 +4,7 @@
  */
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
-import { checkOf, refused, type Check } from './check.ts';
+import { checkOf, refusedCheck, type RuleCheck } from './check.ts';
 import { hasNoHistory, storedBytesOf } from './live-data.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { isConfirmed, type View } from './view.ts';
@@ -13,7 +13,7 @@ import { isConfirmed, type View } from './view.ts';
 const COPY_FACTOR = 1.1;
 const SPARE_BYTES = 1024 * 1024;
 
-export function diskSpace(member: MemberState, { state }: View): Check {
+export function diskSpace(member: MemberState, { state }: View): RuleCheck {
   const { name, disk } = member;
   if (disk === undefined) return checkOf('disk-space', 'unchecked', `the disk of ${name} cannot be seen from here`, { member: name });
   const neededBytes = Math.ceil((disk.copyBytes ?? copyBytesOf(member, state)) * COPY_FACTOR) + SPARE_BYTES;
@@ -22,7 +22,7 @@ export function diskSpace(member: MemberState, { state }: View): Check {
   const copies = disk.copies.map((copy) => `member/snap/${copy}`).join(', ');
   const leftover = copies === '' ? '' : `. While no defragmentation runs, you can delete ${copies} in its data directory`;
   const hint = `free ${formatBytes(neededBytes - disk.freeBytes)} on the disk of ${name}, or enlarge it; never delete WAL files${leftover}`;
-  return refused('disk-space', message, { member: name, hint });
+  return refusedCheck('disk-space', message, { member: name, hint });
 }
 
 /** A member can overreport its bytes in use. Without history, the live keys give an upper limit. */
@@ -32,7 +32,7 @@ function copyBytesOf({ dbSizeInUse }: MemberState, state: ClusterState): number 
 }
 
 /** The other members usually have the same kind of disk, so one failure pauses the automatic defragmentation of all. */
-export function diskFilled(view: View): readonly Check[] {
+export function diskFilled(view: View): readonly RuleCheck[] {
   const { state, members, request, noSpace } = view;
   const { ended, defrags } = state.past;
   const member = members.find(({ id }) => id === ended?.member);
@@ -48,5 +48,5 @@ export function diskFilled(view: View): readonly Check[] {
   const args = noSpace.length > 0 ? ['--all', '--yes', '--no-coordinate'] : ['--member', name, '--yes'];
   const room = `make room for ${formatBytes(Math.max(SPARE_BYTES, member.dbSizeInUse * COPY_FACTOR))} or more`;
   const hint = `on the host of ${name}, delete that file if it exists, and ${room}. Then run \`${command('etcd-warden', 'defrag', ...args)}\``;
-  return [refused('disk-filled', `${message}; automatic defragmentation is paused`, { member: name, hint })];
+  return [refusedCheck('disk-filled', `${message}; automatic defragmentation is paused`, { member: name, hint })];
 }

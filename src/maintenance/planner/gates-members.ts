@@ -1,13 +1,13 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { checkOf, isRefused, passed, refused, asWarning, type Check, type Purpose } from './check.ts';
+import { checkOf, isRefused, passedCheck, refusedCheck, asWarning, type RuleCheck, type Purpose } from './check.ts';
 import { PARTITION_CERTAIN_MS } from './partition.ts';
 import type { MemberGauges, MemberState } from './types.ts';
 import { isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
 
 interface GaugeRule {
-  readonly rule: Check['rule'];
+  readonly rule: RuleCheck['rule'];
   readonly gauge: Exclude<keyof MemberGauges, 'startedMs'>;
   readonly refusal: (name: string) => string;
   readonly pass: string;
@@ -44,7 +44,7 @@ const RAFT_SNAPSHOT: GaugeRule = {
 };
 
 /** Checks for tasks that are running on the members. Only metrics show them. */
-export function taskGates(purpose: Purpose, view: View): readonly Check[] {
+export function taskGates(purpose: Purpose, view: View): readonly RuleCheck[] {
   const defrag = gaugeRule(DEFRAG_INFLIGHT, view);
   if (purpose === 'disarm' || purpose === 'orphans') return defrag;
   const snapshots = gaugeRule(FOREIGN_SNAPSHOT, view);
@@ -60,29 +60,29 @@ export function taskGates(purpose: Purpose, view: View): readonly Check[] {
  * Under NOSPACE no process can take the lock, so backups run without it and only metrics show them. The active daemon
  * at least knows about its own backups. Any other process must be able to read the metrics.
  */
-function requireMetricsWithoutLock(check: Check, view: View): Check {
+function requireMetricsWithoutLock(check: RuleCheck, view: View): RuleCheck {
   const { lock } = view.state;
   const isUnlocked = lock.state === 'without' || lock.state === 'stuck';
   if (check.verdict !== 'unchecked' || !isUnlocked || lock.elected || view.noSpace.length === 0) return check;
   const message = `${check.message}; under NOSPACE no lock prevents concurrent backups, and this process is not the active daemon`;
   if (isConfirmed(view)) return checkOf(check.rule, 'overridden', `${message}; --yes allows this`);
-  return refused(check.rule, message, {
+  return refusedCheck(check.rule, message, {
     hint: ({ all }) => `set \`maintenance.metricsUrl\`${all === undefined ? '' : `; or stop all backups, then run ${all}`}`,
   });
 }
 
-function gaugeRule({ rule, gauge, refusal, pass, hint }: GaugeRule, { members }: View): readonly Check[] {
+function gaugeRule({ rule, gauge, refusal, pass, hint }: GaugeRule, { members }: View): readonly RuleCheck[] {
   // A member that is being defragmented appears to be down, but it still serves its metrics.
   const busy = members.filter(({ gauges }) => Number(gauges?.[gauge] ?? 0) > 0);
-  if (busy.length > 0) return busy.map(({ name }) => refused(rule, refusal(name), { member: name, hint }));
+  if (busy.length > 0) return busy.map(({ name }) => refusedCheck(rule, refusal(name), { member: name, hint }));
   const withoutMetric = members.filter(({ reachable, gauges }) => reachable && gauges?.[gauge] === undefined);
-  if (withoutMetric.length === 0) return [passed(rule, pass)];
+  if (withoutMetric.length === 0) return [passedCheck(rule, pass)];
   const error = withoutMetric.find(({ gaugesError }) => gaugesError !== undefined)?.gaugesError;
   return [checkOf(rule, 'unchecked', `could not be checked on ${namesOf(withoutMetric)}: ${error ?? 'the metrics do not show it'}`)];
 }
 
 /** Checks that there is a leader, and that all members are up, responsive and up to date. */
-export function healthGates(purpose: Purpose, view: View): readonly Check[] {
+export function healthGates(purpose: Purpose, view: View): readonly RuleCheck[] {
   const always = [...leader(view), ...down(purpose, view)];
   if (purpose === 'disarm' || purpose === 'orphans') return always;
   const health = [...eachVoter(view, slow), ...eachVoter(view, lagging)];
@@ -91,38 +91,38 @@ export function healthGates(purpose: Purpose, view: View): readonly Check[] {
   return [...always, ...health, ...learners(view), ...gaugeRule(RAFT_SNAPSHOT, view)];
 }
 
-function leader({ up, members, leader: agreed }: View): readonly Check[] {
+function leader({ up, members, leader: agreed }: View): readonly RuleCheck[] {
   const reported = [...new Set(up.map((member) => member.leader))].sort();
   if (reported.every((id) => id === '')) {
     const message = up.length === 0 ? 'no voter responds' : 'no voter reports a leader';
-    return [refused('no-quorum', message, { hint: 'start enough members to restore quorum' })];
+    return [refusedCheck('no-quorum', message, { hint: 'start enough members to restore quorum' })];
   }
-  const quorum = passed('no-quorum', 'there is a leader');
+  const quorum = passedCheck('no-quorum', 'there is a leader');
   const terms = [...new Set(up.map(({ raftTerm }) => String(raftTerm)))].sort();
   if (agreed !== undefined && terms.length === 1)
-    return [quorum, passed('leader-unclear', `all voters report ${agreed.name} as the leader, in term ${terms[0]}`)];
+    return [quorum, passedCheck('leader-unclear', `all voters report ${agreed.name} as the leader, in term ${terms[0]}`)];
   const names = reported.map((id) => members.find((member) => member.id === id)?.name ?? (id === '' ? 'none' : id));
   const message = `voters report different leaders or terms: leader ${names.join(', ')}; term ${terms.join(', ')}`;
-  return [quorum, refused('leader-unclear', message, { hint: 'wait until the election finishes' })];
+  return [quorum, refusedCheck('leader-unclear', message, { hint: 'wait until the election finishes' })];
 }
 
-function down(purpose: Purpose, view: View): readonly Check[] {
+function down(purpose: Purpose, view: View): readonly RuleCheck[] {
   const members = view.members.filter((member) => view.down.includes(member) || (member.reachable && member.unknown !== undefined));
-  if (members.length === 0) return [passed('member-down', 'every voter responds')];
+  if (members.length === 0) return [passedCheck('member-down', 'every voter responds')];
   return members.map((member) => {
     const { name, unknown } = member;
     // Only an operator can know that an unknown member is down, and confirms it with --degraded.
     if (unknown !== undefined && (unknown.isRunning || !view.degraded)) {
       const text = `${name} ${unknown.message}`;
       if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', text, { member: name });
-      return refused('member-down', text, { member: name, hint: unknown.hint });
+      return refusedCheck('member-down', text, { member: name, hint: unknown.hint });
     }
     if (member.neverStarted && !view.degraded) return neverStarted(purpose, name, view);
     const message = `${name} ${member.partitioned === true ? 'is cut off from its peers' : 'does not respond'}: ${member.error ?? 'reason unknown'}`;
     if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', message, { member: name });
     if (member.partitioned === true && !member.stopped && !view.degraded) return mayBePartitioned(member, message, view);
     if (view.degraded && mayBeDefragmenting(member)) {
-      return refused(
+      return refusedCheck(
         'member-down',
         `${message}; it accepts connections, so it may be blocked by a defragmentation, and a second one must not start`,
         {
@@ -132,7 +132,7 @@ function down(purpose: Purpose, view: View): readonly Check[] {
       );
     }
     if (view.degraded && purpose === 'defrag' && exitedDuringDefrag(member, view)) {
-      return refused('member-down', `${message}; it exited during defragmentation, and the next member could fail the same way`, {
+      return refusedCheck('member-down', `${message}; it exited during defragmentation, and the next member could fail the same way`, {
         member: name,
         hint: ({ all }) =>
           `check its log for the cause, such as a full disk. Fix that on all members, and ${memberDownHint(member, view, all)}`,
@@ -142,15 +142,15 @@ function down(purpose: Purpose, view: View): readonly Check[] {
       const unknown = purpose === 'disarm' ? '; its size is unknown, so it may raise NOSPACE again when it returns' : '';
       return checkOf('member-down', 'overridden', `${message}; ${whyDegraded(view)}${unknown}`, { member: name });
     }
-    return refused('member-down', message, { member: name, hint: ({ all }) => memberDownHint(member, view, all) });
+    return refusedCheck('member-down', message, { member: name, hint: ({ all }) => memberDownHint(member, view, all) });
   });
 }
 
 /** The voter may also have just started, so a round waits for a moment. */
-function mayBePartitioned(member: MemberState, message: string, view: View): Check {
+function mayBePartitioned(member: MemberState, message: string, view: View): RuleCheck {
   const goesOn = view.recovering && view.request.kind === 'routine' && view.down.length === 1;
   const recovery = `after ${formatDurationShort(PARTITION_CERTAIN_MS)} in this state, it counts as down, and NOSPACE recovery continues without it`;
-  return refused('leader-unclear', message, {
+  return refusedCheck('leader-unclear', message, {
     member: member.name,
     hint: goesOn ? recovery : ({ all }) => `unless it has just started, ${memberDownHint(member, view, all)}`,
   });
@@ -172,50 +172,50 @@ function memberDownHint({ name, partitioned }: MemberState, view: View, all: str
 }
 
 /** This voter counts toward quorum, but it has no data, so it cannot be too full. */
-function neverStarted(purpose: Purpose, name: string, view: View): Check {
+function neverStarted(purpose: Purpose, name: string, view: View): RuleCheck {
   const message = `the voter ${name} was added but never started`;
   if (purpose !== 'defrag') return checkOf('member-down', 'warned', message, { member: name });
-  return refused('member-down', `${message}, and it counts toward quorum`, {
+  return refusedCheck('member-down', `${message}, and it counts toward quorum`, {
     member: name,
     hint: view.down.length === 1 ? `start it, or remove it: ${memberCommand('remove', name, view)}` : 'start it',
   });
 }
 
 /** Returns the per-member refusals of a rule, or a single passed check. */
-function eachVoter(view: View, rule: (member: MemberState, view: View) => Check): readonly Check[] {
+function eachVoter(view: View, rule: (member: MemberState, view: View) => RuleCheck): readonly RuleCheck[] {
   const checks = view.up.map((member) => rule(member, view));
   const refusals = checks.filter(isRefused);
   return refusals.length > 0 ? refusals : checks.slice(0, 1);
 }
 
-function slow({ name, readMs, error }: MemberState): Check {
-  if (readMs !== undefined) return passed('member-slow', 'every voter that is up serves a linearizable read');
-  return refused('member-slow', `${name} failed a linearizable read: ${error ?? 'timed out'}`, {
+function slow({ name, readMs, error }: MemberState): RuleCheck {
+  if (readMs !== undefined) return passedCheck('member-slow', 'every voter that is up serves a linearizable read');
+  return refusedCheck('member-slow', `${name} failed a linearizable read: ${error ?? 'timed out'}`, {
     member: name,
     hint: 'it may be blocked, starting, or partitioned from the other members',
   });
 }
 
-function lagging(member: MemberState, view: View): Check {
+function lagging(member: MemberState, view: View): RuleCheck {
   const lag = lagOf(member, view);
-  if (lag <= MAX_LAG) return passed('member-lagging', `no voter is more than ${MAX_LAG} raft entries behind`);
-  return refused('member-lagging', `${member.name} is ${lag} raft entries behind, and the limit is ${MAX_LAG}`, {
+  if (lag <= MAX_LAG) return passedCheck('member-lagging', `no voter is more than ${MAX_LAG} raft entries behind`);
+  return refusedCheck('member-lagging', `${member.name} is ${lag} raft entries behind, and the limit is ${MAX_LAG}`, {
     member: member.name,
     hint: 'wait until it has caught up',
   });
 }
 
-function learners(view: View): readonly Check[] {
+function learners(view: View): readonly RuleCheck[] {
   const behind = view.members.filter(
     (member) => !member.voter && !member.neverStarted && (!member.reachable || lagOf(member, view) > MAX_LAG),
   );
-  if (behind.length === 0) return [passed('learner-catching-up', 'no learner is catching up')];
+  if (behind.length === 0) return [passedCheck('learner-catching-up', 'no learner is catching up')];
   return behind.map((member) => {
     const { name, reachable, unknown } = member;
     const message = `the learner ${name} ${reachable ? `is ${lagOf(member, view)} raft entries behind` : (unknown?.message ?? 'does not respond')}`;
     // The learner may never return, and the cluster rejects writes until recovery finishes.
     if (view.recovering && !reachable) return checkOf('learner-catching-up', 'warned', message, { member: name });
-    return refused('learner-catching-up', message, {
+    return refusedCheck('learner-catching-up', message, {
       member: name,
       hint: unknown?.hint ?? 'wait until it has caught up and promote it, or remove it',
     });

@@ -1,7 +1,7 @@
 /** With one or two voters, a defragmentation pauses the whole cluster. These rules decide when that is acceptable. */
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { checkOf, refused, type Check } from './check.ts';
+import { checkOf, refusedCheck, type RuleCheck } from './check.ts';
 import { predictedPauseMs, worstPauseMs } from './defrag-rate.ts';
 import { cannotWait } from './free-pages.ts';
 import { isNearQuota, sizesOf } from './thresholds.ts';
@@ -20,12 +20,12 @@ interface Deadline {
   readonly what: string;
 }
 
-export function singleMember(view: View): Check {
+export function singleMember(view: View): RuleCheck {
   const { voters, policy, recovering, request, up, state } = view;
   const message = `the cluster has ${plural(voters.length, 'one voter', `${voters.length} voters`)}, so defragmentation pauses the whole cluster`;
-  const allow = (why: string): Check => checkOf('single-member', 'overridden', `${message}; ${why}`);
-  const refuse = (why: string): Check =>
-    refused('single-member', `${message}${why}`, {
+  const allow = (why: string): RuleCheck => checkOf('single-member', 'overridden', `${message}; ${why}`);
+  const refuse = (why: string): RuleCheck =>
+    refusedCheck('single-member', `${message}${why}`, {
       hint: ({ all }) => `${all === undefined ? '' : `manually: ${all}; `}for the daemon: \`maintenance.allowSingleMember: true\``,
     });
 

@@ -1,23 +1,23 @@
 /** Rules about known bugs in etcd versions. The table of bugs is in src/etcd/known-bugs.ts. */
 import { formatDurationShort } from '../../util/units.ts';
 import { type Affected, bugsOf, bugText, type EtcdBug } from '../../etcd/known-bugs.ts';
-import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
+import { checkOf, passedCheck, refusedCheck, type RuleCheck, type Purpose } from './check.ts';
 import type { MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
 /** Returns warnings about all members. `forbiddenFor` refuses individual members. */
-export function versionGates(purpose: Purpose, view: View): readonly Check[] {
+export function versionGates(purpose: Purpose, view: View): readonly RuleCheck[] {
   if (purpose === 'compaction') return warnings(view.members, ['compaction']);
   return purpose === 'defrag' ? [...raftSnapshotBugGates(view), ...warnings(view.members, ['defragmentation', 'recovery', 'upgrade'])] : [];
 }
 
 /** Warns about bugs that only a compaction to the latest revision triggers. */
-export function newestRevisionWarnings({ members }: View): readonly Check[] {
+export function newestRevisionWarnings({ members }: View): readonly RuleCheck[] {
   return warnings(members, ['newestCompaction']);
 }
 
 /** Returns one check per bug, listing all affected members. */
-function warnings(members: readonly MemberState[], affected: readonly (keyof Affected)[]): readonly Check[] {
+function warnings(members: readonly MemberState[], affected: readonly (keyof Affected)[]): readonly RuleCheck[] {
   const found = new Map<EtcdBug, MemberState[]>();
   for (const member of members.filter(({ reachable }) => reachable))
     for (const bug of bugsOf(member.version))
@@ -27,7 +27,7 @@ function warnings(members: readonly MemberState[], affected: readonly (keyof Aff
   );
 }
 
-export function forbiddenFor({ name, version, reachable }: MemberState, view: View): readonly Check[] {
+export function forbiddenFor({ name, version, reachable }: MemberState, view: View): readonly RuleCheck[] {
   // The version of an unreachable member is unknown, and `member-down` already refuses.
   if (!reachable) return [];
   return bugsOf(version)
@@ -41,7 +41,7 @@ export function forbiddenFor({ name, version, reachable }: MemberState, view: Vi
  * With etcd #20271, a member corrupts its database if it receives a raft snapshot from the leader during
  * defragmentation. Metrics show such a transfer, and a member that has just started may still need one.
  */
-function raftSnapshotBugGates(view: View): readonly Check[] {
+function raftSnapshotBugGates(view: View): readonly RuleCheck[] {
   const { restartQuietMs } = view.policy;
   const exposed = exposedMembers(view);
   const withoutMetrics = exposed.filter(({ gauges }) => gauges?.raftSnapshotInflight === undefined || gauges.startedMs === undefined);
@@ -50,18 +50,18 @@ function raftSnapshotBugGates(view: View): readonly Check[] {
   const why =
     exposed.length === 0 ? 'no voter is at risk from etcd #20271' : `etcd #20271 affects ${namesOf(exposed)}, and the metrics can be read`;
   return [
-    ...(withoutMetrics.length === 0 ? [passed('version-unchecked', why)] : []),
+    ...(withoutMetrics.length === 0 ? [passedCheck('version-unchecked', why)] : []),
     ...withoutMetrics.map(({ name, version, gaugesError }) => {
       const text = `${bugText(bugsOf(version).find(needsQuietPeriod)!, version)}; no metrics show whether that can happen now: ${gaugesError ?? 'this version does not expose them'}`;
       return unlessAllowed('version-unchecked', name, text, 'set `maintenance.metricsUrl`, upgrade etcd, or accept the risk', view);
     }),
     ...(started.length === 0
-      ? [passed('restarted-lately', `no voter affected by etcd #20271 started in the last ${formatDurationShort(restartQuietMs)}`)]
+      ? [passedCheck('restarted-lately', `no voter affected by etcd #20271 started in the last ${formatDurationShort(restartQuietMs)}`)]
       : []),
     ...started.map(({ name, version, gauges }) => {
       const startedMs = gauges!.startedMs!;
       const ago = formatDurationShort(Math.max(0, view.state.nowMs - startedMs));
-      return refused(
+      return refusedCheck(
         'restarted-lately',
         `${name} started ${ago} ago and may still receive a raft snapshot; etcd ${version} must not be defragmented during that transfer (etcd #20271)`,
         { member: name, hint: 'wait, or upgrade etcd', againMs: startedMs + restartQuietMs },
@@ -84,8 +84,14 @@ function needsQuietPeriod({ affects }: EtcdBug): boolean {
   return affects.defragmentation === 'quiet';
 }
 
-function unlessAllowed(rule: 'version-hazard' | 'version-unchecked', member: string, text: string, hint: string, { policy }: View): Check {
+function unlessAllowed(
+  rule: 'version-hazard' | 'version-unchecked',
+  member: string,
+  text: string,
+  hint: string,
+  { policy }: View,
+): RuleCheck {
   return policy.allowHazardousVersions
     ? checkOf(rule, 'overridden', `${member}: ${text}; maintenance.allowHazardousVersions allows this`, { member })
-    : refused(rule, `${member}: ${text}`, { member, hint: `${hint}: \`maintenance.allowHazardousVersions: true\`` });
+    : refusedCheck(rule, `${member}: ${text}`, { member, hint: `${hint}: \`maintenance.allowHazardousVersions: true\`` });
 }

@@ -1,7 +1,7 @@
 /** etcd rejects Defragment on a learner. But a learner applies every write, and its NOSPACE alarm stops the whole cluster. */
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
-import { refused, type Check } from './check.ts';
+import { refusedCheck, type RuleCheck } from './check.ts';
 import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf, wouldFill } from './thresholds.ts';
 import type { MemberState, Policy } from './types.ts';
 
@@ -12,12 +12,12 @@ export function isBloatedLearner(member: MemberState, policy: Policy): boolean {
   return freeBytes(sizes) >= policy.minGain || !wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
 
-export function learnerRefusal(learner: MemberState, policy: Policy): Check {
+export function learnerRefusal(learner: MemberState, policy: Policy): RuleCheck {
   const { name } = learner;
   const parts = [`${name} is a learner, and etcd does not defragment learners`];
   if (isBloatedLearner(learner, policy))
     parts.push(`it uses ${shareText(quotaShareOf(sizesOf(learner)))} of its quota, with ${formatBytes(freeBytes(learner))} free`);
-  return refused('learner', parts.join('; '), { member: name, hint: learnerRemedy(learner) });
+  return refusedCheck('learner', parts.join('; '), { member: name, hint: learnerRemedy(learner) });
 }
 
 /** A learner does not vote, so stopping it does not affect quorum. */

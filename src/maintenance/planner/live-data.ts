@@ -1,7 +1,7 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
 import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { refused, type ManualCommands, type Check } from './check.ts';
+import { refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
 import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
@@ -50,7 +50,7 @@ export function largestText(largest: readonly { readonly prefix: string; readonl
 }
 
 /** Refuses if neither compaction nor defragmentation can bring every member below its threshold. */
-export function fullOfLiveData(view: View): Check | undefined {
+export function fullOfLiveData(view: View): RuleCheck | undefined {
   const { live } = view.state;
   return live && fullOf(leastBytesOf(live), storedSizeOf(live), view);
 }
@@ -59,18 +59,18 @@ export function fullOfLiveData(view: View): Check | undefined {
  * Like `fullOfLiveData`, but based on estimates. They can be wrong, so this only improves the advice to operators and
  * never stops the daemon's recovery.
  */
-export function probablyFullOfLiveData(view: View): Check | undefined {
+export function probablyFullOfLiveData(view: View): RuleCheck | undefined {
   const { live } = view.state;
   return live && fullOf(storedBytesOf(live), storedSizeOf(live), view);
 }
 
-function fullOf(bytes: number, size: string, view: View): Check | undefined {
+function fullOf(bytes: number, size: string, view: View): RuleCheck | undefined {
   const full = filledBy(bytes, view);
   if (full.length === 0) return undefined;
   const quota = Math.min(...full.map((member) => sizesInRecovery(member, view).quotaBytes ?? Infinity));
   const limit = `${shareText(view.policy.quotaShare)} of the quota of ${namesOf(full)} (${formatBytes(quota)})`;
   const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation can clear NOSPACE`;
-  return refused('live-data', message, {
+  return refusedCheck('live-data', message, {
     hint: `${deletionHint(view.state)}. Or restart the members with a larger --quota-backend-bytes`,
   });
 }

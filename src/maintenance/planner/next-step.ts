@@ -1,5 +1,5 @@
 /** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
-import { isRefused, mergeChecks, refused, type Check, type Decision } from './check.ts';
+import { isRefused, mergeChecks, refusedCheck, type RuleCheck, type Decision } from './check.ts';
 import { candidatesAmong } from './candidates.ts';
 import { requestedCompaction, routineCompaction } from './compaction.ts';
 import { planRecovery, planDisarm, planOrphanDisarm } from './nospace-recovery.ts';
@@ -17,8 +17,8 @@ import { diskFilled } from './gates-disk.ts';
 const MAX_STEPS = 40;
 
 export interface DraftPlan extends Omit<Plan, 'refusals' | 'gates'> {
-  readonly refusals: readonly Check[];
-  readonly gates: readonly Check[];
+  readonly refusals: readonly RuleCheck[];
+  readonly gates: readonly RuleCheck[];
 }
 
 export function draftPlan(state: ClusterState, policy: Policy, request: RoundRequest): DraftPlan {
@@ -44,7 +44,7 @@ export function draftPlan(state: ClusterState, policy: Policy, request: RoundReq
 }
 
 /** `--all` names every learner that it leaves out. A round that goes by thresholds names those that endanger the cluster. */
-function skippedLearners({ request, members, policy, noSpace }: View): readonly Check[] {
+function skippedLearners({ request, members, policy, noSpace }: View): readonly RuleCheck[] {
   const coversCluster = request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all');
   // NOSPACE recovery reports a full learner under the rule `above-threshold`.
   if (!coversCluster || noSpace.length > 0) return [];
@@ -86,7 +86,7 @@ function routine(view: View): Decision {
   // The size of a member that is down is unknown.
   const rolling = defragmentation(view.up, 'routine', view);
   if (compaction.action !== undefined) return { ...compaction, checks: mergeChecks(compaction.checks, rolling.checks) };
-  const isNew = ({ rule, member }: Check): boolean => !rolling.reasons.some((each) => each.rule === rule && each.member === member);
+  const isNew = ({ rule, member }: RuleCheck): boolean => !rolling.reasons.some((each) => each.rule === rule && each.member === member);
   return {
     ...rolling,
     checks: mergeChecks(rolling.checks, compaction.checks),
@@ -125,12 +125,12 @@ function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defr
 }
 
 /** Invalid members are refused before any member is defragmented. */
-function ineligibleAmong(ids: readonly string[], { members, policy }: View): readonly Check[] {
+function ineligibleAmong(ids: readonly string[], { members, policy }: View): readonly RuleCheck[] {
   return [...new Set(ids)].sort().flatMap((id) => {
     const member = members.find((each) => each.id === id);
     if (member === undefined) {
       const hint = `the members are ${members.map(({ name }) => name).join(', ')}`;
-      return refused('unknown-member', `there is no member ${id}`, { hint });
+      return refusedCheck('unknown-member', `there is no member ${id}`, { hint });
     }
     return member.voter ? [] : learnerRefusal(member, policy);
   });
@@ -138,21 +138,21 @@ function ineligibleAmong(ids: readonly string[], { members, policy }: View): rea
 
 function noActiveAlarm(view: View): Decision {
   if (wasInRound(view.state.past.disarmedMs, view)) return finished('NOSPACE was disarmed in this round');
-  const check = refused('not-armed', 'NOSPACE is not active');
+  const check = refusedCheck('not-armed', 'NOSPACE is not active');
   // The user may have meant CORRUPT.
   const corrupt = gatesFor('disarm', view).filter((each) => isRefused(each) && each.rule === 'corrupt-alarm');
   return { checks: [check, ...corrupt], reasons: [check, ...corrupt], complete: corrupt.length === 0 };
 }
 
-function finished(message: string, checks: readonly Check[] = []): Decision {
-  return { checks, reasons: [refused('done', message)], complete: true };
+function finished(message: string, checks: readonly RuleCheck[] = []): Decision {
+  return { checks, reasons: [refusedCheck('done', message)], complete: true };
 }
 
 /** Simulates the whole round, assuming that every step succeeds. `reasons` explain why it ends. */
 function simulateRound(
   { state, policy, request }: View,
   first: Action | undefined,
-): { readonly steps: readonly PlannedStep[]; readonly reasons: readonly Check[] } {
+): { readonly steps: readonly PlannedStep[]; readonly reasons: readonly RuleCheck[] } {
   const steps: PlannedStep[] = [];
   let simulated = state;
   let next: Pick<Decision, 'reasons'> & { readonly action?: Action | undefined } = { action: first, reasons: [] };
@@ -172,7 +172,7 @@ function stepOf(action: Action): PlannedStep {
  * Returns why recovery cannot clear NOSPACE even if every step succeeds. In that case no member is defragmented. The
  * daemon stops only for live keys, because other obstacles may clear while it works.
  */
-function recoveryObstacles(view: View, { action }: Decision): readonly Check[] | undefined {
+function recoveryObstacles(view: View, { action }: Decision): readonly RuleCheck[] | undefined {
   const { request, noSpace } = view;
   if (noSpace.length === 0 || !isRecoveryRequest(request)) return undefined;
   const full = fullOfLiveData(view);
@@ -184,7 +184,7 @@ function recoveryObstacles(view: View, { action }: Decision): readonly Check[] |
 }
 
 /** Keeps only harmless steps, such as a compaction that retains some history. */
-function harmlessOnly({ action, checks }: Decision, reasons: readonly Check[]): Decision {
+function harmlessOnly({ action, checks }: Decision, reasons: readonly RuleCheck[]): Decision {
   const isHarmless = action?.kind.startsWith('await-') === true || (action?.kind === 'compact' && action.newest !== true);
   const isUseful = isHarmless && !reasons.some(({ rule }) => rule === 'live-data');
   return { ...(isUseful ? { action } : {}), checks: mergeChecks(checks, reasons), reasons };

@@ -6,12 +6,12 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import {
   checkOf,
   mergeChecks,
-  passed,
+  passedCheck,
   refusalAmong,
-  refused,
+  refusedCheck,
   unlessRefused,
   type ManualCommands,
-  type Check,
+  type RuleCheck,
   type Decision,
 } from './check.ts';
 import { configuredHistory, emergencyCompaction } from './compaction.ts';
@@ -40,7 +40,7 @@ export function planRecovery(view: View): Decision {
 }
 
 /** etcd cannot reuse the pages that a compaction frees until readers of older snapshots have finished. */
-export function snapshotWait(view: View, checks: readonly Check[], spareMs = Infinity): Decision | undefined {
+export function snapshotWait(view: View, checks: readonly RuleCheck[], spareMs = Infinity): Decision | undefined {
   const atMostMs = Math.min(Math.ceil(spareMs), view.request.since + SNAPSHOT_WAIT_TIMEOUT_MS - view.state.nowMs);
   const members = view.voters.filter(isStreaming).map(({ id }) => id);
   if (members.length === 0 || atMostMs <= 0) return undefined;
@@ -58,23 +58,23 @@ export function planDisarm(view: View): Decision {
   return disarm(view.noSpace, false, `every member is below ${shareText(view.policy.quotaShare)} of its quota`, checks);
 }
 
-function disarm(alarms: readonly AlarmState[], orphans: boolean, why: string, checks: readonly Check[]): Decision {
+function disarm(alarms: readonly AlarmState[], orphans: boolean, why: string, checks: readonly RuleCheck[]): Decision {
   const members = [...new Set(alarms.map(({ memberId }) => memberId))].filter((id) => !isZeroId(id));
   return unlessRefused({ kind: 'disarm', members, orphans, why }, checks);
 }
 
-function memberlessAlarm({ noSpace }: View): readonly Check[] {
+function memberlessAlarm({ noSpace }: View): readonly RuleCheck[] {
   if (!noSpace.every(({ memberId }) => isZeroId(memberId))) return [];
   const message = 'NOSPACE is active for member ID 0, which is not a member';
-  return [refused('not-armed', message, { hint: 'the alarm must have been raised manually; `etcdctl alarm disarm` clears it' })];
+  return [refusedCheck('not-armed', message, { hint: 'the alarm must have been raised manually; `etcdctl alarm disarm` clears it' })];
 }
 
 /** Learners count too: they apply every write, and can also raise the alarm. */
-function aboveThreshold(view: View): readonly Check[] {
+function aboveThreshold(view: View): readonly RuleCheck[] {
   const { members, policy } = view;
   const limit = shareText(policy.quotaShare);
   const full = members.filter((member) => member.reachable && isNearQuota(sizesForDisarming(member, view), policy));
-  if (full.length === 0) return [passed('above-threshold', `every member is below ${limit} of its quota`)];
+  if (full.length === 0) return [passedCheck('above-threshold', `every member is below ${limit} of its quota`)];
   return full.map((member) => {
     const { name, dbSize, dbSizeInUse, quota, voter } = member;
     const quotaText = `${formatBytes(sizesForDisarming(member, view).quotaBytes!)} (${quota.source})`;
@@ -82,7 +82,7 @@ function aboveThreshold(view: View): readonly Check[] {
     const hint = voter
       ? (commands: ManualCommands) => `${freeSpaceHint(view, commands)}, or restart the members with a larger --quota-backend-bytes`
       : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', name, view)})`;
-    return refused('above-threshold', message, { member: name, hint });
+    return refusedCheck('above-threshold', message, { member: name, hint });
   });
 }
 
@@ -91,21 +91,21 @@ const MIN_DISARM_INTERVAL_MS = 3_600_000;
 /** With this share of every quota free, the cluster has space again, because keys were deleted or history was removed. */
 const AMPLE_FREE_SHARE = 0.5;
 
-function tooSoon(view: View): Check {
+function tooSoon(view: View): RuleCheck {
   const { state, request } = view;
   const { disarmedMs } = state.past;
   if (disarmedMs === undefined || !isWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
-    return passed('disarm-too-soon', 'NOSPACE was not disarmed recently');
+    return passedCheck('disarm-too-soon', 'NOSPACE was not disarmed recently');
   const share = Math.max(
     0,
     ...view.members.filter(({ reachable }) => reachable).map((member) => quotaShareOf(sizesForDisarming(member, view))),
   );
   const ago = formatDurationShort(Math.max(0, state.nowMs - disarmedMs));
   if (share <= 1 - AMPLE_FREE_SHARE)
-    return passed('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
+    return passedCheck('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
   const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used`;
   if ('yes' in request && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
-  return refused(
+  return refusedCheck(
     'disarm-too-soon',
     `${message}; scheduled maintenance disarms it at most once every ${formatDurationShort(MIN_DISARM_INTERVAL_MS)}, unless half of the quota is free`,
     {

@@ -3,7 +3,7 @@
  * that no suggested command is refused.
  */
 import { command } from '../../util/quote.ts';
-import type { ManualCommands, Check } from './check.ts';
+import type { ManualCommands, RuleCheck } from './check.ts';
 import { draftPlan } from './next-step.ts';
 import { probablyFullOfLiveData } from './live-data.ts';
 import type { ClusterState, Policy, Refusal, Rule, Work } from './types.ts';
@@ -144,7 +144,7 @@ export function manualCommandsOf(state: ClusterState, policy: Policy): ManualCom
   };
 }
 
-export function refusalOf({ rule, member, message, hint }: Check, commands: ManualCommands): Refusal {
+export function refusalOf({ rule, member, message, hint }: RuleCheck, commands: ManualCommands): Refusal {
   const text = typeof hint === 'function' ? hint(commands) : hint;
   return { rule, member, message, ...(text === undefined ? {} : { hint: text }) };
 }

@@ -1,7 +1,7 @@
 import { encodeAcceptance, encodeCheck } from '../../../src/format/facts.ts';
 import { acceptanceKey, checkKey, dataKey, manifestKey } from '../../../src/format/object-keys.ts';
 import { encodeManifest } from '../../../src/format/manifest.ts';
-import type { Acceptance, Check, Manifest } from '../../../src/format/types.ts';
+import type { Acceptance, StoredCheck, Manifest } from '../../../src/format/types.ts';
 import { sampleAcceptance, sampleCheck, sampleManifest, seededBytes, type ManifestFields } from './manifests.ts';
 import type { MemoryStore } from '../stores/memory-store.ts';
 
@@ -17,7 +17,7 @@ export function seedBackup(stores: readonly MemoryStore[], fields: ManifestField
   return manifest;
 }
 
-export function seedCheck(stores: readonly MemoryStore[], fields: Partial<Check> & Pick<Check, 'id' | 'kind'>): string {
+export function seedCheck(stores: readonly MemoryStore[], fields: Partial<StoredCheck> & Pick<StoredCheck, 'id' | 'kind'>): string {
   const check = sampleCheck(fields);
   const key = checkKey('prod', check.id, new Date(check.time), check.kind, random);
   for (const store of stores) store.objects.set(key, { body: encodeCheck(check), modified: new Date(check.time) });

@@ -1,6 +1,6 @@
 import { newId } from '../../../src/format/ids.ts';
 import type { RestoreRecord } from '../../../src/format/restore-record.ts';
-import type { Acceptance, Check, Manifest } from '../../../src/format/types.ts';
+import type { Acceptance, StoredCheck, Manifest } from '../../../src/format/types.ts';
 
 /** Generates seeded random bytes with a linear congruential generator, so that failures are reproducible. */
 export function seededBytes(seed: number): (length: number) => Uint8Array {
@@ -50,7 +50,7 @@ export function sampleManifest(fields: ManifestFields = {}): Manifest {
   } as Manifest;
 }
 
-export function sampleCheck(fields: Partial<Check> & Pick<Check, 'id' | 'kind'>): Check {
+export function sampleCheck(fields: Partial<StoredCheck> & Pick<StoredCheck, 'id' | 'kind'>): StoredCheck {
   const verified = fields.kind === 'verify' ? ({ store: 'local', level: 'stored', outcome: 'ok' } as const) : {};
   return { schema: 1, time: '2026-11-22T11:00:00.000Z', tool: 'etcd-warden 0.1.0', ...verified, ...fields };
 }

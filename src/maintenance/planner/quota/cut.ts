@@ -3,7 +3,7 @@
  * the result (cut-result.ts), and repeats that until enough is free.
  */
 import { formatBytes } from '../../../util/units.ts';
-import { asWarning, isRefused, refused, unlessRefused, type Check, type Decision } from '../check.ts';
+import { asWarning, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from '../check.ts';
 import { compactTo, emergencyTargetOf } from '../compaction-target.ts';
 import { compactorOf } from '../compactor.ts';
 import { awaitCompaction, compacting } from '../defragmentation.ts';
@@ -22,7 +22,7 @@ export function planCut(view: View): Decision | undefined {
   const pressure = pressureOf(settledSizes ?? view.members, view.state);
   if (pressure === undefined || !isTooFull(pressure, view)) return undefined;
   if (view.policy.compaction === 'off')
-    return settled(refused('compaction-off', 'maintenance.compaction is off', { hint: 'compact the history, or set it to `auto`' }));
+    return settled(refusedCheck('compaction-off', 'maintenance.compaction is off', { hint: 'compact the history, or set it to `auto`' }));
   if (!hasHistoryWorthCutting(pressure)) return settled(nothingToGain(pressure));
 
   // A failed defragmentation is no reason to let the database fill up.
@@ -38,7 +38,7 @@ export function planCut(view: View): Decision | undefined {
 }
 
 /** No member would show what a step has freed. @returns undefined if the step must run anyway */
-function waitForSizes(pressure: Pressure, view: View, gates: readonly Check[]): Decision | undefined {
+function waitForSizes(pressure: Pressure, view: View, gates: readonly RuleCheck[]): Decision | undefined {
   if (isRefused(compacting(view))) return unlessRefused(awaitCompaction(view), gates);
   const held = view.members.find(holdsPages);
   const spareMs = spareMsOf(pressure, view.state);
@@ -49,11 +49,11 @@ function waitForSizes(pressure: Pressure, view: View, gates: readonly Check[]): 
   const { name } = held;
   const consequence = 'so a compaction would free no space there';
   const reason = isStreaming(held)
-    ? refused('foreign-snapshot', `a client is still reading a snapshot from ${name}, ${consequence}`, {
+    ? refusedCheck('foreign-snapshot', `a client is still reading a snapshot from ${name}, ${consequence}`, {
         member: name,
         hint: 'wait, or find and stop that client',
       })
-    : refused('raft-snapshot', `${name} is sending or receiving a raft snapshot, ${consequence}`, { member: name });
+    : refusedCheck('raft-snapshot', `${name} is sending or receiving a raft snapshot, ${consequence}`, { member: name });
   return snapshotWait(view, gates, spareMs) ?? { checks: gates, reasons: [reason] };
 }
 
@@ -67,7 +67,7 @@ function cutInRound(view: View): PastCut | undefined {
   return wasInRound(cut?.atMs, view) ? cut : undefined;
 }
 
-function nextStepOf(pressure: Pressure, view: View): Action | Check {
+function nextStepOf(pressure: Pressure, view: View): Action | RuleCheck {
   const { state } = view;
   const earlier = cutInRound(view);
   const step = earlier === undefined ? 0 : earlier.step + 1;
@@ -97,28 +97,28 @@ function expiredRevisionOf(view: View): bigint {
 }
 
 /** Returns the highest revision that may be compacted, and the refusal for going further. */
-function tightestBoundOf(pressure: Pressure, { state, policy }: View): { readonly revision: bigint; readonly refusal: Check } {
+function tightestBoundOf(pressure: Pressure, { state, policy }: View): { readonly revision: bigint; readonly refusal: RuleCheck } {
   const bounds = [{ revision: state.revision - 1n, refusal: nothingToGain(pressure) }];
   if (policy.binding.emergencyKeep) {
     const message = 'maintenance.emergencyKeep and maintenance.emergencyKeepRevisions keep the remaining history';
-    const refusal = refused('keeps-everything', message, { hint: 'lower or unset these options, or raise the quota' });
+    const refusal = refusedCheck('keeps-everything', message, { hint: 'lower or unset these options, or raise the quota' });
     bounds.push({ revision: emergencyTargetOf(policy.emergencyKeep, { ...state, recorded: undefined }), refusal });
   }
   // NOSPACE recovery would leave the same gap in the change log, after an outage.
   if (state.recorded !== undefined && !pressure.isImminent) {
     const message = `the revisions after ${state.recorded} are not in the change log yet, so they are kept until NOSPACE is imminent`;
-    bounds.push({ revision: state.recorded, refusal: refused('keeps-everything', message) });
+    bounds.push({ revision: state.recorded, refusal: refusedCheck('keeps-everything', message) });
   }
   return bounds.reduce((a, b) => (b.revision < a.revision ? b : a));
 }
 
-function nothingToGain(pressure: Pressure): Check {
-  return refused('nothing-to-gain', `${inUseText(pressure)}, and too little of that is history`, {
+function nothingToGain(pressure: Pressure): RuleCheck {
+  return refusedCheck('nothing-to-gain', `${inUseText(pressure)}, and too little of that is history`, {
     hint: 'delete keys, or raise the quota',
   });
 }
 
-function settled(check: Check): Decision {
+function settled(check: RuleCheck): Decision {
   return { checks: [check], reasons: [check], complete: true };
 }
 
