@@ -63,6 +63,7 @@ export type OtherCommand =
   | 'helm'
   | 'helm-3'
   | 'prometheus-crds'
+  | 'kubernetes-samples'
   | 'debian-root'
   | 'debian-slim'
   | 'rpm'
@@ -72,6 +73,7 @@ export type OtherCommand =
   | 'aws'
   | 'zsh'
   | 'fish'
+  | 'python3'
   | 'qemu-aarch64-static';
 
 /** Maps a command to the entry in the setup table that provides it, where the names differ. */

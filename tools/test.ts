@@ -30,6 +30,8 @@ interface Outcome {
   failures: string[];
   /** The names of the tests that passed only on retry. */
   flaky: string[];
+  /** The tests that did not run, as `FILE: NAME`. */
+  skipped: string[];
 }
 
 interface Report {
@@ -83,6 +85,7 @@ async function runCheck(check: Check): Promise<Outcome> {
     failed: isForgiven ? 0 : first.failed,
     failures: flaky.length > 0 ? [] : failures,
     flaky,
+    skipped: skippedTests(first.report),
   };
 }
 
@@ -124,6 +127,14 @@ async function passesInIsolation(check: Check, { report }: RunResult): Promise<b
 function failedTests(report: Report | undefined): string[] {
   const tests = (report?.testResults ?? []).flatMap((file) => file.assertionResults);
   return tests.filter(({ status }) => status === 'failed').map(({ fullName }) => fullName.trim());
+}
+
+/** A test skips itself if it is a case of `test:all`, or needs what setup cannot provide, such as root, mounts or IPv6. */
+function skippedTests(report: Report | undefined): string[] {
+  const passedFiles = (report?.testResults ?? []).filter(({ status }) => status !== 'failed');
+  return passedFiles.flatMap(({ name, assertionResults }) =>
+    assertionResults.filter(({ status }) => status !== 'passed').map(({ fullName }) => `${relative(ROOT, name)}: ${fullName.trim()}`),
+  );
 }
 
 /** If a file failed as a whole, the report lists none of its tests as failed. */
@@ -176,6 +187,8 @@ function printSummary(all: Outcome[]): void {
   const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
   const passed = all.reduce((sum, each) => sum + each.passed, 0);
   const failed = all.reduce((sum, each) => sum + each.failed, 0);
+  const skipped = all.flatMap((each) => each.skipped);
+  if (skipped.length > 0) console.log(['\nSkipped on this host, or in this suite:', ...skipped].join('\n  '));
   if (LEFT_OUT[suite].length > 0) console.log(['\nNot run:', ...LEFT_OUT[suite]].join('\n  '));
   console.log(`\nThe checks took ${(seconds / 60).toFixed(1)} min.`);
   // Scripts parse this line.

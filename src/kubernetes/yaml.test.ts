@@ -1,24 +1,9 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import type { Json } from './types.ts';
 import { yamlComment, yamlOf } from './yaml.ts';
 
-/** One object of each kind, as JSON and as the YAML that kubectl prints. */
-const SAMPLES = join(import.meta.dirname, '../../../shared/kubernetes-samples');
-
 describe('YAML for kubectl', () => {
-  test.skipIf(!existsSync(SAMPLES))(`matches the Kubernetes samples, if they are in ${SAMPLES}`, () => {
-    const names = readdirSync(SAMPLES).filter((name) => name.endsWith('.json'));
-    expect(names.length).toBeGreaterThan(100);
-    for (const name of names) {
-      const value = JSON.parse(readFileSync(join(SAMPLES, name), 'utf8')) as Json;
-      expect(yamlOf(value)).toBe(readFileSync(join(SAMPLES, name.replace(/json$/, 'yaml')), 'utf8'));
-    }
-  });
-
   test.each([
     'no',
     'Y',

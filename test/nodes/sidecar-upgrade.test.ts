@@ -4,6 +4,7 @@ import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT, type Release } from '../support/nodes/product.ts';
 import { useCluster } from '../support/nodes/shared.ts';
 import { type SidecarRelease, sidecarRelease } from '../support/nodes/sidecar-release.ts';
+import { FIRST_RELEASE } from '../support/releases.ts';
 
 let cluster: Cluster;
 let unguarded: Release;
@@ -11,7 +12,7 @@ let release: SidecarRelease;
 
 beforeAll(async () => {
   cluster = await useCluster({ workloadsOnly: true });
-  unguarded = await cluster.addRelease('eb648394');
+  unguarded = await cluster.addRelease(FIRST_RELEASE);
   await cluster.createNamespace('upgrade');
   release = sidecarRelease(cluster, 'upgrade');
   await release.deploy(unguarded.chart, `--set-string=image.tag=${CURRENT.tag}`);

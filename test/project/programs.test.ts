@@ -18,8 +18,8 @@ const texts = new Map(
 /** Every Debian system has these binaries, and every checkout has git. */
 const ALWAYS_INSTALLED =
   'bash chcon chroot cp dpkg dpkg-deb flock fsfreeze git ionice ldd losetup mkfifo nsenter script sh sha256sum sleep stat tar timeout unshare';
-/** Tests that need these binaries are skipped on a host without them. */
-const OPTIONAL = 'chattr python3';
+/** Its test also needs root and a file system with attribute flags, so it is listed as skipped on many hosts. */
+const OPTIONAL = 'chattr';
 
 /** Lists the binaries that are visible in the source. A test that runs any other binary fails at run time (see tools/programs.ts). */
 function programsIn(text: string): string[] {

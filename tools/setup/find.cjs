@@ -71,8 +71,9 @@ function olderThan(version, wanted) {
 
 /** The name includes a hash of the pinned versions, so a changed go.sum causes a new build next to the old one. */
 function cachedToolDirectory(name) {
-  const { go, conda } = PROGRAMS[name];
-  const suffix = go ? `${pinnedVersion(name)}-${hashPins(moduleOf(name))}` : conda ? conda.version : 'debian';
+  const { conda } = PROGRAMS[name];
+  const pinned = pinnedVersion(name);
+  const suffix = pinned ? `${pinned}-${hashPins(moduleOf(name))}` : conda ? conda.version : 'debian';
   return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[5-8]$/, '')}-${suffix}`);
 }
 
@@ -87,10 +88,10 @@ function hashPins(goModule) {
   return hash.digest('hex').slice(0, 8);
 }
 
-/** Returns the go.mod version of the module that contains the first command, or of `pinnedBy` if that command is ours. */
+/** Returns the go.mod version of the module that contains the first command, or of `pinnedBy` if the entry has it. */
 function pinnedVersion(name) {
   const { go, pinnedBy } = PROGRAMS[name];
-  if (go === undefined) return undefined;
+  if (go === undefined && pinnedBy === undefined) return undefined;
   const lines = fs.readFileSync(path.join(GO_MODULES, moduleOf(name), 'go.mod'), 'utf8').split('\n');
   const required = lines.flatMap((line) => [/^\s*(?:require )?(\S+) v(\S+)/.exec(line) || []]).filter(([, module]) => module);
   return required.find(([, module]) => `${pinnedBy || Object.values(go)[0]}/`.startsWith(`${module}/`))[2];

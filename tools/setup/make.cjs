@@ -9,7 +9,8 @@ const { PROGRAMS } = require('./table.cjs');
 // This is the first Go release that downloads a newer toolchain when a go.mod requires one.
 const OLDEST_GO = '1.21';
 
-async function buildWithGo(name, directory) {
+/** Returns a function that runs Go in the module that pins a tool. */
+async function prepareGo(name) {
   const go = findGo() || (await unpackGo());
   if (go === undefined) throw new Error(`Go ${OLDEST_GO} or newer was not found on this host`);
   const cwd = path.join(GO_MODULES, moduleOf(name));
@@ -18,6 +19,11 @@ async function buildWithGo(name, directory) {
   // A higher GOGC reduces compile time by an eighth.
   const env = { HOME: os.homedir(), GOGC: '400', ...process.env, CGO_ENABLED: '0', GOWORK: 'off', GOFLAGS: '' };
   if (olderThan(probeVersion(go, ['version']), needed)) env.GOTOOLCHAIN = 'auto';
+  return (args) => run(go, args, { cwd, env });
+}
+
+async function buildWithGo(name, directory) {
+  const go = await prepareGo(name);
   const { go: commands, versionVariable, unoptimized } = PROGRAMS[name];
   const flags = [
     // The linker strips debug information, so the compiler need not generate it. If inlining is also disabled,
@@ -26,7 +32,20 @@ async function buildWithGo(name, directory) {
     `-ldflags=-s -w${versionVariable ? ` -X ${versionVariable}=v${pinnedVersion(name)}` : ''}`,
   ];
   for (const [command, source] of Object.entries(commands))
-    await run(go, ['build', '-trimpath', ...flags, '-o', path.join(directory, command), source], { cwd, env });
+    await go(['build', '-trimpath', ...flags, '-o', path.join(directory, command), source]);
+}
+
+/** Downloads only that module, which Go verifies against go.sum, and writes a command that prints where the files are. */
+async function copyFromGoModule(name, directory) {
+  const go = await prepareGo(name);
+  const { commands, pinnedBy, goFiles } = PROGRAMS[name];
+  const download = JSON.parse(await go(['mod', 'download', '-json', pinnedBy]));
+  const source = path.join(download.Dir, goFiles);
+  // A recursive copy would keep the read-only directory mode of the module cache.
+  fs.mkdirSync(path.join(directory, 'files'));
+  for (const file of fs.readdirSync(source)) fs.copyFileSync(path.join(source, file), path.join(directory, 'files', file));
+  const script = `#!/bin/sh\n[ "$1" != --version ] || exec echo ${pinnedVersion(name)}\necho "$(dirname "$0")/files"\n`;
+  fs.writeFileSync(path.join(directory, commands[0]), script, { mode: 0o755 });
 }
 
 function findGo() {
@@ -148,4 +167,4 @@ async function installFromConda({ name, version }, directory, finalDirectory) {
   await run('micromamba', ['create', ...options, '--relocate-prefix', finalDirectory, `${name}==${version}`]);
 }
 
-module.exports = { buildWithGo, downloadWithDependencies, installFromConda, unpackDebian };
+module.exports = { buildWithGo, copyFromGoModule, downloadWithDependencies, installFromConda, unpackDebian };

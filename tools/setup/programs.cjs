@@ -2,7 +2,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { cachedToolDirectory, find, probeDirectory, manifestFile, readManifest, usable, writeManifest } = require('./find.cjs');
-const { buildWithGo, installFromConda, unpackDebian } = require('./make.cjs');
+const { buildWithGo, copyFromGoModule, installFromConda, unpackDebian } = require('./make.cjs');
 const { makeRootFileSystem } = require('./root-file-system.cjs');
 const { plainError, createAtomically, log, step, withLock } = require('./support.cjs');
 const { PROGRAMS } = require('./table.cjs');
@@ -41,10 +41,11 @@ async function ensurePrograms(wanted) {
 }
 
 async function make(name) {
-  const { go, debian, conda, rootFileSystem } = PROGRAMS[name];
+  const { go, goFiles, debian, conda, rootFileSystem } = PROGRAMS[name];
   const directory = cachedToolDirectory(name);
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
+    goFiles && ['with Go', (partial) => copyFromGoModule(name, partial)],
     debian && ['from Debian', (partial) => fromDebian(name, partial)],
     conda && ['from conda-forge', (partial) => installFromConda(conda, partial, directory)],
     rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(name, rootFileSystem, partial)],

@@ -1,6 +1,7 @@
 'use strict';
 // Lists the external tools by name, with their commands and how to obtain them if the host lacks them. tools/go pins
 // the versions that Go builds, and `conda` those from conda-forge.
+// `goFiles` is a directory of the module `pinnedBy`, which is copied without a build.
 // `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
 // that compile time dominates. `paths` are environment variables that lead an unpacked Debian package to its own files.
 
@@ -94,6 +95,14 @@ const PROGRAMS = {
     unoptimized: true,
     install: `${GO} ${KUBEADM.join(', ')}`,
   },
+  // One object of each kind, as protobuf, JSON and YAML. The command prints their directory.
+  'kubernetes-samples': {
+    commands: ['kubernetes-samples'],
+    module: 'kubernetes',
+    pinnedBy: 'k8s.io/api',
+    goFiles: 'testdata/HEAD',
+    install: 'Go 1.21 or newer',
+  },
   coredns: {
     commands: ['coredns'],
     module: 'kubernetes',
@@ -174,6 +183,14 @@ const PROGRAMS = {
   // The completions are tested in these shells.
   zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
   fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },
+  // A script in docs/formats.md needs it.
+  python3: {
+    commands: ['python3'],
+    debian: ['python3-minimal', 'python3.11-minimal', 'libpython3.11-minimal', 'libpython3.11-stdlib'],
+    libraries: ['libexpat1', 'zlib1g'],
+    suite: 'bookworm',
+    install: 'the package python3',
+  },
   aws: { commands: ['aws'], install: 'awscli' },
   // `npm run package` needs QEMU, and the libraries that arm64 binaries load.
   'qemu-aarch64-static': {
@@ -200,6 +217,8 @@ const TESTED = [
   'ip',
   'zsh',
   'fish',
+  'python3',
+  'kubernetes-samples',
   'systemd-analyze',
   'prometheus',
   'chromium',

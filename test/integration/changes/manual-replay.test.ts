@@ -1,4 +1,4 @@
-// @programs etcd-3.6
+// @programs etcd-3.6 python3
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,16 +15,7 @@ const SCRIPT =
 const directory = temporaryDirectory('by-hand');
 afterAll(() => removeDirectory(directory));
 
-function hasPython(): boolean {
-  try {
-    execFileSync('python3', ['--version'], { stdio: 'ignore' });
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-test.skipIf(!hasPython())('the documented script replays the change log into another etcd, up to a given revision', async () => {
+test('the documented script replays the change log into another etcd, up to a given revision', async () => {
   await using source = await startCluster({ minor: '3.6', members: 1 });
   await using target = await startCluster({ minor: '3.6', members: 1 });
   const put = (key: string, value: string): Promise<string> => source.etcdctl(['put', '--', key], { input: value });
@@ -42,7 +33,7 @@ test.skipIf(!hasPython())('the documented script replays the change log into ano
   await target.etcdctl(['put', 'gone', 'here']);
 
   const env = { PATH: `${dirname(program('etcdctl', '3.6'))}:${process.env['PATH']}`, ETCDCTL_ENDPOINTS: target.endpoints[0] };
-  expect(execFileSync('python3', [script, String(revision), segment], { env, encoding: 'utf8' })).toBe('3 keys\n');
+  expect(execFileSync(program('python3'), [script, String(revision), segment], { env, encoding: 'utf8' })).toBe('3 keys\n');
   const all = (cluster: typeof source, at: string[] = []): Promise<string> => cluster.etcdctl(['get', '', '--from-key', ...at]);
   expect(await all(target)).toBe(await all(source, [`--rev=${revision}`]));
 });

@@ -1,6 +1,5 @@
-// @programs etcd-3.6
+// @programs etcd-3.6 kubernetes-samples
 /** Finds Kubernetes objects by their kubectl names in backups, files and the running cluster. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
@@ -11,14 +10,11 @@ import type { StoredObject } from '../../../src/kubernetes/types.ts';
 import { yamlOf } from '../../../src/kubernetes/yaml.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { configMapValue, secretValue } from '../../support/kubernetes/kubernetes.ts';
+import { readSamples } from '../../support/kubernetes/samples.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
-
-/** One value of each kind, as an API server stores it. */
-const SAMPLES = join(import.meta.dirname, '../../../../shared/kubernetes-samples');
-const samples = existsSync(SAMPLES) ? readdirSync(SAMPLES).filter((name) => name.endsWith('.pb')) : [];
 
 const DEPLOYMENT = {
   apiVersion: 'apps/v1',
@@ -79,8 +75,7 @@ beforeAll(async () => {
   await put('/registry/apiextensions.k8s.io/customresourcedefinitions/discounts.shop.example.com', DEFINITION);
   await put('/registry/shop.example.com/discounts/shop/summer', DISCOUNT);
   await put('deployment/web', Buffer.from('a key with this very name'));
-  for (const name of samples) {
-    const value = readFileSync(join(SAMPLES, name));
+  for (const { stored: value } of await readSamples()) {
     const object = decodeStored(value);
     if (object === undefined || object.sealed !== undefined) continue;
     const group = object.apiVersion.includes('/') ? object.apiVersion.split('/')[0] : '';
@@ -184,7 +179,7 @@ test('history finds an object by its name', async () => {
   expect({ code, out }).toMatchObject({ code: 0, out: expect.stringMatching(/put +1 /u) });
 });
 
-test.skipIf(samples.length === 0)(`objects of every kind come out as they were stored, if ${SAMPLES} exists`, async () => {
+test('objects of every kind come out as they were stored', async () => {
   expect(stored.size).toBeGreaterThan(40);
   const { code, out, err } = await call('get', 'latest', '-A', '--as-stored', '--show-secrets');
   expect({ code, err }).toMatchObject({ code: 0 });

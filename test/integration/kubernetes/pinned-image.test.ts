@@ -1,7 +1,7 @@
 // @programs helm
 /** With the values that release 0.1.0 had, the chart must render only what the image of that release accepts. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -11,12 +11,9 @@ import { CHANGES_PATH, START_GUARD } from '../../../src/platform/sidecar/pod.ts'
 import { program } from '../../../tools/programs.ts';
 import { CHART, podTemplateOf, render, type Container, type Manifest } from '../../support/kubernetes/kube-chart.ts';
 import { run } from '../../support/processes.ts';
+import { checkOut, FIRST_RELEASE } from '../../support/releases.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
-const RELEASE = 'eb648394';
-/** A shallow clone or an archive lacks the commit. */
-const hasRelease = spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0;
 /** The Dockerfile of that release puts these binaries into the image. */
 const BINARIES = ['/nodejs/bin/node', '/bin/busybox', '/bin/sh'];
 
@@ -61,16 +58,14 @@ function envOf({ env }: Container): Record<string, string> {
   return Object.fromEntries(((env ?? []) as { name: string; value?: string }[]).map(({ name, value = '' }) => [name, value]));
 }
 
-describe.runIf(hasRelease)('release 0.1.0', () => {
+describe('release 0.1.0', () => {
   let old: string;
   let loadOldConfig: typeof loadConfig;
   const errors = new Map<string, unknown>();
 
   beforeAll(async () => {
     old = temporaryDirectory('release');
-    const unpack = 'git archive "$0" bin src package.json deploy/helm | tar -x -C "$1"';
-    await run('bash', ['-o', 'pipefail', '-c', unpack, RELEASE, old], { cwd: ROOT, env: process.env });
-    symlinkSync(join(ROOT, 'node_modules'), join(old, 'node_modules'));
+    await checkOut(FIRST_RELEASE, old);
     loadOldConfig = (createRequire(import.meta.url)(join(old, 'src/config/load.ts')) as { loadConfig: typeof loadConfig }).loadConfig;
   });
 

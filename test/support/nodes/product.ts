@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { version } from '../../../src/version.ts';
 import { buildImage } from '../kubernetes/kube-image.ts';
-import { run } from '../processes.ts';
+import { extractCommit } from '../releases.ts';
 import { removeDirectory, temporaryDirectory } from '../watchdog.ts';
 import { writeImage } from './images.ts';
 import { SHARED, type Network } from './network.ts';
@@ -35,7 +35,7 @@ export async function installProduct(network: Network): Promise<void> {
 export async function installCommit(network: Network, commit: string): Promise<Release> {
   const context = temporaryDirectory('commit', tmpdir());
   try {
-    await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, context], { cwd: ROOT });
+    await extractCommit(commit, context);
     await install(network, releaseOf(commit), context);
     return releaseOf(commit);
   } finally {
