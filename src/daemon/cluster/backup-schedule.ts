@@ -5,7 +5,7 @@ import { asError, WardenError, type ErrorCode } from '../../errors.ts';
 import { filesGapOf } from '../../format/files-gap.ts';
 import { sendHeartbeat } from '../../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
-import type { PostBackupTasks } from './post-backup-tasks.ts';
+import type { PostBackupTasks } from './post-backup/tasks.ts';
 import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './context.ts';
 import type { Submitted } from '../jobs/queue.ts';

@@ -5,7 +5,7 @@
 import type { ScannedCluster, InventoriedCluster } from '../../backup/inventory/discovery-result.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
-import { newer } from './post-backup-tasks.ts';
+import { newer } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import type { ClusterStatus } from './controller.ts';
 import { DrillSchedule } from './drill-schedule.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { WardenError } from '../../errors.ts';
-import type { StoredBackups } from './post-backup-tasks.ts';
+import type { StoredBackups } from './post-backup/stored-backups.ts';
 import { DoctorSchedule } from './doctor-schedule.ts';
 
 const MINUTE = 60_000;

@@ -6,7 +6,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import type { StoredBackups } from './post-backup-tasks.ts';
+import type { StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordDoctorRun } from './job-metrics.ts';

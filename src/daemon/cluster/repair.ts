@@ -8,7 +8,8 @@ import { backoffMs } from '../../util/backoff.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
-import type { PostBackupTasks, StoredBackups } from './post-backup-tasks.ts';
+import type { StoredBackups } from './post-backup/stored-backups.ts';
+import type { PostBackupTasks } from './post-backup/tasks.ts';
 import { clockIsSet } from './slots.ts';
 
 /** These are metric labels, so they must not change. */

@@ -17,7 +17,7 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
-import type { PostBackupTasks } from './post-backup-tasks.ts';
+import type { PostBackupTasks } from './post-backup/tasks.ts';
 
 export type Assess = (
   cluster: ClusterConfig,

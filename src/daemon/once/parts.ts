@@ -8,7 +8,7 @@ import type { RoundResult } from '../../maintenance/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import { isArchivedResult } from '../../verify/drill-summary.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
-import type { StoredBackups } from '../cluster/post-backup-tasks.ts';
+import type { StoredBackups } from '../cluster/post-backup/stored-backups.ts';
 import type { JobResults } from './job-results.ts';
 
 /** The first part that failed sets the exit code. The backup comes first, because only its failure justifies a retry. */

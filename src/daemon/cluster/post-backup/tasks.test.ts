@@ -11,14 +11,14 @@ import {
   runCluster,
   settle,
   inventoryResult,
-} from '../../../test/support/daemon-fakes.ts';
-import type { ClusterConfig } from '../../config/types.ts';
-import { WardenError } from '../../errors.ts';
-import { createMetrics } from '../../telemetry/metrics.ts';
-import type { ProveResult } from '../../verify/proof/deferred.ts';
-import { readiness } from '../status/readiness.ts';
-import { recordBackup } from './job-metrics.ts';
-import { PostBackupTasks } from './post-backup-tasks.ts';
+} from '../../../../test/support/daemon-fakes.ts';
+import type { ClusterConfig } from '../../../config/types.ts';
+import { WardenError } from '../../../errors.ts';
+import { createMetrics } from '../../../telemetry/metrics.ts';
+import type { ProveResult } from '../../../verify/proof/deferred.ts';
+import { readiness } from '../../status/readiness.ts';
+import { recordBackup } from '../job-metrics.ts';
+import { PostBackupTasks } from './tasks.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
