@@ -2,6 +2,7 @@
 import type { ClusterView, ListedMember, Member, MemberStatus } from '../types.ts';
 import { compareNames } from '../../util/values.ts';
 import { labelOf } from './cluster-view.ts';
+import { isLeftBehind } from './voters.ts';
 
 /**
  * Returns undefined if only learners respond and some voter cannot be queried from this host. A learner cannot
@@ -43,8 +44,7 @@ export function hasLeader(members: readonly Member[]): boolean {
 /** Returns the voters without a leader or in an earlier term, if another voter has a leader. Their sizes and alarms are stale. */
 export function partitionedIn({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
   const voters = members.flatMap(({ status }) => (status !== undefined && isVoter(status) ? [status] : []));
-  const led = voters.filter(({ leader }) => leader !== 0n);
-  return voters.filter(({ leader, raftTerm }) => led.some((other) => leader === 0n || raftTerm < other.raftTerm));
+  return voters.filter((voter) => isLeftBehind(voter, voters, ({ leader }) => leader !== 0n));
 }
 
 /** Returns the leader that most voters report. If possible, only voters in the quorum count. */

@@ -41,6 +41,18 @@ export function hasMajority(members: readonly Member[]): boolean {
   return healthyOf({ members }).length >= majority(votersOf({ members }).length);
 }
 
+/**
+ * Whether a voter has no leader or is in an earlier term, while one of the witnesses has a leader. A member whose disk
+ * hangs keeps reporting the leader of an earlier term, which may be itself.
+ */
+export function isLeftBehind<Voter extends { readonly raftTerm: bigint }>(
+  voter: Voter,
+  witnesses: readonly Voter[],
+  hasLeader: (voter: Voter) => boolean,
+): boolean {
+  return witnesses.filter(hasLeader).some(({ raftTerm }) => !hasLeader(voter) || voter.raftTerm < raftTerm);
+}
+
 interface SuccessorCandidate {
   readonly readMs: number | undefined;
   /** The number of raft entries that the voter lacks. A lagging voter would first have to catch up. */

@@ -2,6 +2,7 @@
  * A voter that is cut off from its peers still responds to Status, with the size and the revision that it had then. It
  * adds nothing to the quorum, and applies no compaction. Maintenance treats it like a member that does not respond.
  */
+import { isLeftBehind } from '../../etcd/cluster/voters.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { MemberState } from './types.ts';
 
@@ -9,14 +10,14 @@ import type { MemberState } from './types.ts';
 export const PARTITION_CERTAIN_MS = 30_000;
 
 /**
- * Returns the voters that do not follow the leader, if another voter proves the quorum. Counting responses would fail
- * through a tunnel. A member whose disk hangs keeps reporting the leader of an earlier term, which may be itself.
+ * Returns the voters that do not follow the leader, if another voter proves the quorum with a linearizable read.
+ * Counting responses would fail through a tunnel.
  */
 export function partitionedAmong(members: readonly MemberState[]): MemberState[] {
   const voters = members.filter(({ voter, reachable }) => voter && reachable);
-  const inQuorum = voters.filter(({ readMs, leader }) => readMs !== undefined && leader !== '');
-  const isLeftBehind = ({ leader, raftTerm }: MemberState): boolean => inQuorum.some((other) => leader === '' || raftTerm < other.raftTerm);
-  return voters.filter((member) => member.readMs === undefined && isLeftBehind(member));
+  const inQuorum = voters.filter(({ readMs }) => readMs !== undefined);
+  const others = voters.filter(({ readMs }) => readMs === undefined);
+  return others.filter((voter) => isLeftBehind(voter, inQuorum, ({ leader }) => leader !== ''));
 }
 
 /** @param partitionedMsOf for how long a voter has been seen in this state */
