@@ -1,11 +1,12 @@
 /**
  * Measures how fast a file grows although it has free pages. A large value needs adjacent pages, so it does not fit
  * into the gaps that small values have left. Limiting the bytes in use then does not limit the file.
+ *
+ * This rate tells when a file needs a defragmentation. A cut needs an amount instead, at once and for the fullest
+ * member only: see `unusableBytes` in quota/growth.ts.
  */
+import { MIN_RATE_SPAN_MS } from './quota/write-meter.ts';
 import { freeBytes } from './thresholds.ts';
-
-/** A few large writes within one second are not a rate. */
-const MIN_SPAN_MS = 5_000;
 
 interface FileSizes {
   readonly id: string;
@@ -38,7 +39,7 @@ export class FileGrowthTracker {
 function measure(before: Measurement | undefined, now: Measurement): Measurement {
   if (before === undefined || now.dbSize < before.dbSize) return now;
   const spanMs = now.atMs - before.atMs;
-  if (spanMs < MIN_SPAN_MS) return before;
+  if (spanMs < MIN_RATE_SPAN_MS) return before;
 
   const addedBytes = now.dbSizeInUse - before.dbSizeInUse;
   const grownBytes = now.dbSize - before.dbSize;

@@ -8,7 +8,7 @@
  */
 import type { ClusterState, CutStep } from '../types.ts';
 import type { Pressure } from './pressure.ts';
-import { bytesAt, measuredPartOf, revisionAt } from './written.ts';
+import { bytesAt, measuredPartOf, revisionAt, type Point } from './written.ts';
 
 /** etcd scans 1000 keys at a time. After each batch it commits, and sleeps for 10 ms. */
 const SCAN_MS_PER_KEY = 0.03;
@@ -45,34 +45,56 @@ export function bytesWrittenIn(ms: number, { growth }: Pick<ClusterState, 'growt
   return ((growth?.bytesPerSecond ?? 0) * ms) / 1000;
 }
 
+/** The history that a cut can remove, and how much of it must go. */
+interface CutEstimate {
+  readonly historyBytes: number;
+  /** What is above the target by the end of this step. */
+  readonly excessBytes: number;
+  /** The bytes written up to each revision, as far as the daemon has seen them, and their total. */
+  readonly measured: readonly [Point, ...Point[]];
+  readonly measuredBytes: number;
+}
+
 /** @param step counts from 0 in each round */
 export function depthOf(pressure: Pressure, state: ClusterState, range: AllowedRevisions, step: number): Depth {
-  const { inUseBytes, targetBytes, liveBytes } = pressure;
-  const excessBytes = inUseBytes + bytesWrittenIn(stepMsOf(state), state) - targetBytes;
-  const historyBytes = Math.max(1, inUseBytes - liveBytes);
-  const measured = measuredPartOf(state.growth?.written ?? [], range.from, state.revision);
-  const measuredBytes = bytesAt(measured, state.revision);
-
-  function likelyRevision(): bigint {
-    // What was not measured is spread evenly over the revisions before the first probe.
-    const hasEarlierRevisions = measured[0].revision > range.from;
-    const earlierBytes = hasEarlierRevisions ? Math.max(0, historyBytes - measuredBytes) : 0;
-    const shifted = measured.map(({ revision, bytes }) => ({ revision, bytes: earlierBytes + bytes }));
-    const curve = [{ revision: range.from, bytes: 0 }, ...shifted] as const;
-    return revisionAt(curve, ((earlierBytes + measuredBytes) * excessBytes) / historyBytes);
-  }
-
-  function sufficientRevision(): bigint {
-    // Some of the measured bytes may be live data, and in the worst case they are the oldest.
-    const mayBeLiveBytes = Math.max(0, measuredBytes - historyBytes);
-    return revisionAt(measured, mayBeLiveBytes + excessBytes);
-  }
-
-  // If live data fills the quota, no depth prevents NOSPACE.
-  const isLastChance = spareMsOf(pressure, state) <= 0 && state.live?.isGrowing !== true;
-  const wanted = isLastChance ? sufficientRevision() : likelyRevision();
+  const estimate = estimateOf(pressure, state, range.from);
+  const wanted = isLastChance(pressure, state) ? sufficientRevisionOf(estimate) : likelyRevisionOf(estimate, range.from);
   const smallestStep = step < ESTIMATED_STEPS ? 1n : (state.revision - range.from + 1n) / 2n;
   const deepest = [wanted, range.least, range.from + smallestStep].reduce((a, b) => (a > b ? a : b));
   const revision = deepest < range.most ? deepest : range.most;
-  return { revision, excessBytes: Math.ceil(excessBytes), measuredBytes: Math.floor(bytesAt(measured, revision)) };
+  return { revision, excessBytes: Math.ceil(estimate.excessBytes), measuredBytes: Math.floor(bytesAt(estimate.measured, revision)) };
+}
+
+function estimateOf({ inUseBytes, targetBytes, liveBytes }: Pressure, state: ClusterState, from: bigint): CutEstimate {
+  const measured = measuredPartOf(state.growth?.written ?? [], from, state.revision);
+  return {
+    historyBytes: Math.max(1, inUseBytes - liveBytes),
+    excessBytes: inUseBytes + bytesWrittenIn(stepMsOf(state), state) - targetBytes,
+    measured,
+    measuredBytes: bytesAt(measured, state.revision),
+  };
+}
+
+/** Whether this step must be enough, because there is no time for another. */
+function isLastChance(pressure: Pressure, state: ClusterState): boolean {
+  // If live data fills the quota, no depth prevents NOSPACE.
+  if (state.live?.isGrowing === true) return false;
+  return spareMsOf(pressure, state) <= 0;
+}
+
+/** Returns the revision that probably frees the excess. A later step corrects it. */
+function likelyRevisionOf({ historyBytes, excessBytes, measured, measuredBytes }: CutEstimate, from: bigint): bigint {
+  // What was not measured is spread evenly over the revisions before the first probe.
+  const hasEarlierRevisions = measured[0].revision > from;
+  const earlierBytes = hasEarlierRevisions ? Math.max(0, historyBytes - measuredBytes) : 0;
+  const shifted = measured.map(({ revision, bytes }) => ({ revision, bytes: earlierBytes + bytes }));
+  const curve = [{ revision: from, bytes: 0 }, ...shifted] as const;
+  return revisionAt(curve, ((earlierBytes + measuredBytes) * excessBytes) / historyBytes);
+}
+
+/** Returns the revision that frees the excess from measured writes alone. */
+function sufficientRevisionOf({ historyBytes, excessBytes, measured, measuredBytes }: CutEstimate): bigint {
+  // Some of the measured bytes may be live data, and in the worst case they are the oldest.
+  const mayBeLiveBytes = Math.max(0, measuredBytes - historyBytes);
+  return revisionAt(measured, mayBeLiveBytes + excessBytes);
 }

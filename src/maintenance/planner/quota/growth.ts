@@ -1,7 +1,7 @@
 /** Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer. */
-import type { ClusterState, Growth, WrittenMark } from '../types.ts';
+import type { ClusterState, Growth } from '../types.ts';
 import { fullestOf, hasGrownNotably, isUnderPressure, type Usage } from './pressure.ts';
-import { RESOLUTION_SHARE, withWrite } from './written.ts';
+import { WriteMeter, type UsageSample } from './write-meter.ts';
 
 /** The daemon probes often enough for a burst that would fill a whole quota in this time. */
 export const FASTEST_FILL_MS = 30_000;
@@ -18,10 +18,6 @@ const SNAPSHOT_BYTES_PER_SECOND = 100e6;
  */
 const COPIED_WRITES = 12;
 const MAX_COPIED_MS = 60_000;
-/** A few large writes within one second are not a rate. */
-const MIN_RATE_SPAN_MS = 5_000;
-/** A writer that rests may start again, so the last rate fades instead of being replaced. */
-const RATE_HALF_LIFE_MS = 60_000;
 /** However fast a burst is, the daemon reserves at most this share of the quota for it. */
 const MAX_RESERVED_SHARE = 0.5;
 /** Free pages that were too scattered for one writer may suit the next, so no more than this share is written off. */
@@ -37,79 +33,55 @@ const TIMER_MARGIN = 1.25;
 const MAX_EXTRAPOLATION = 4;
 const RECENT_RUNS = 6;
 
-type Probed = Usage & { readonly revision: bigint; readonly fileBytes: number };
-type Timed = Probed & { readonly atMs: number };
-
 /** Follows the probes of a daemon, and decides when it probes and plans again. All times are monotonic. */
 export class GrowthTracker {
-  #last: Timed | undefined;
-  #bytesPerSecond = 0;
-  #msPerWrite = 0;
+  readonly #writes = new WriteMeter();
+  #last: UsageSample | undefined;
   #stepMs = 0;
   #unusableBytes = 0;
-  #written: readonly WrittenMark[] = [];
-  /** The most bytes in use since the last compaction. They go up and down by a few pages, which is no growth. */
-  #peakBytes = 0;
-  /** A round has compacted since the last probe. */
-  #wasCut = false;
   /** The bytes in use from which `addedBytes` counts. */
   #baseBytes = 0;
   /** The fewest bytes in use since the last round. Undefined once the pressure has ended. */
   #plannedBytes: number | undefined;
 
-  observe({ inUseBytes, quotaBytes, revision, fileBytes }: Probed, atMs: number): void {
+  observe(probed: Omit<UsageSample, 'atMs'>, atMs: number): void {
     const before = this.#last;
-    const usage = { inUseBytes, quotaBytes, revision, fileBytes, atMs };
-    this.#last = usage;
-    if (before === undefined || inUseBytes < EMPTY_SHARE * quotaBytes) this.#baseBytes = inUseBytes;
+    const now = { ...probed, atMs };
+    this.#last = now;
+    const span = this.#writes.observe(now, before);
+    const haveWritesGrownFile = span === 'writes' && before !== undefined && now.fileBytes > before.fileBytes;
+    this.#updateUnusableBytes(now, haveWritesGrownFile);
+    this.#updateBaselines(now, before === undefined);
+  }
 
-    // After a restore, the same revisions stand for other writes.
-    const continues = before !== undefined && revision >= before.revision;
-    const wasCompacted = this.#wasCut || this.#peakBytes - inUseBytes > RESOLUTION_SHARE * quotaBytes;
-    const addedBytes = continues ? this.#measure(usage, before, wasCompacted) : 0;
-    this.#written = withWrite(continues ? this.#written : [], revision, addedBytes, quotaBytes);
-    this.#peakBytes = continues && !wasCompacted ? Math.max(this.#peakBytes, inUseBytes) : inUseBytes;
-    this.#wasCut = false;
-
-    // The file grows only if none of its free pages fit.
+  /** The file grows only if none of its free pages fit. They then count as unusable, until writes or a defragmentation remove them. */
+  #updateUnusableBytes({ fileBytes, inUseBytes, quotaBytes }: UsageSample, haveWritesGrownFile: boolean): void {
     const freeBytes = Math.max(0, fileBytes - inUseBytes);
-    const hasFileGrown = continues && !wasCompacted && fileBytes > before.fileBytes;
-    this.#unusableBytes = Math.min(freeBytes, hasFileGrown ? MAX_UNUSABLE_SHARE * quotaBytes : this.#unusableBytes);
+    this.#unusableBytes = Math.min(freeBytes, haveWritesGrownFile ? MAX_UNUSABLE_SHARE * quotaBytes : this.#unusableBytes);
+  }
+
+  /** Updates the two sizes against which `isRoundDue` measures growth. */
+  #updateBaselines(usage: Usage, isFirstProbe: boolean): void {
+    const { inUseBytes, quotaBytes } = usage;
+    const isNearlyEmpty = inUseBytes < EMPTY_SHARE * quotaBytes;
+    if (isFirstProbe || isNearlyEmpty) this.#baseBytes = inUseBytes;
 
     if (!isUnderPressure(usage, this.growth)) this.#plannedBytes = undefined;
     else if (this.#plannedBytes !== undefined) this.#plannedBytes = Math.min(this.#plannedBytes, inUseBytes);
   }
 
-  /** Updates the rate. @returns the bytes that clients have written between the two probes */
-  #measure(now: Timed, before: Timed, wasCompacted: boolean): number {
-    const spanMs = Math.max(1, now.atMs - before.atMs);
-    const writes = Number(now.revision - before.revision);
-    const visibleBytes = Math.max(0, now.inUseBytes - this.#peakBytes);
-    // A compaction hides the growth. It has continued as far as the revisions have kept their pace.
-    const hiddenBytes = (this.#bytesPerSecond * Math.min(spanMs, writes * this.#msPerWrite)) / 1000;
-    const addedBytes = wasCompacted ? Math.max(visibleBytes, hiddenBytes) : visibleBytes;
-    if (writes > 0 && visibleBytes > 0) this.#msPerWrite = spanMs / writes;
-
-    const measured = (addedBytes * 1000) / Math.max(MIN_RATE_SPAN_MS, spanMs);
-    const faded = this.#bytesPerSecond * 0.5 ** (spanMs / RATE_HALF_LIFE_MS);
-    // Short spans add up to one rate.
-    const carried = this.#bytesPerSecond * Math.max(0, 1 - spanMs / MIN_RATE_SPAN_MS);
-    this.#bytesPerSecond = Math.max(faded, carried + measured);
-    return addedBytes;
-  }
-
   get growth(): Growth | undefined {
     if (this.#last === undefined) return undefined;
     const { inUseBytes, quotaBytes } = this.#last;
-    const bytesPerSecond = this.#bytesPerSecond;
-    const copiedMs = Math.min(MAX_COPIED_MS, COPIED_WRITES * this.#msPerWrite);
+    const { bytesPerSecond, msPerWrite, written } = this.#writes;
+    const copiedMs = Math.min(MAX_COPIED_MS, COPIED_WRITES * msPerWrite);
     const neededMs = REACTION_MS + this.#stepMs + copiedMs + (inUseBytes / SNAPSHOT_BYTES_PER_SECOND) * 1000;
     const affordableMs = ((MAX_RESERVED_SHARE * quotaBytes) / bytesPerSecond) * 1000;
     return {
       bytesPerSecond,
       horizonMs: Math.min(neededMs, affordableMs),
       addedBytes: inUseBytes - this.#baseBytes,
-      written: this.#written,
+      written,
       unusableBytes: this.#unusableBytes,
     };
   }
@@ -133,7 +105,7 @@ export class GrowthTracker {
   /** Call this when a round has ended. */
   markFinished({ stepMs, wasCut }: { readonly stepMs: number | undefined; readonly wasCut: boolean }): void {
     this.#stepMs = stepMs ?? this.#stepMs;
-    this.#wasCut ||= wasCut;
+    if (wasCut) this.#writes.markCut();
   }
 
   /** Call this to repeat a round that could not finish. */
