@@ -24,6 +24,7 @@ export async function awaitCommits(state: ClusterState, context: StepContext): P
   const { maintenanceClient, keyPrefix, signal } = context;
   if (await seesAdvances(AWAITED_ADVANCES, AWAITED_ADVANCES * WATCHED_INTERVALS, state, context)) return;
   for (let commit = 0; commit < STALE_COMMITS; commit++) {
+    signal.throwIfAborted();
     // Without this write, the size is only stale for a while.
     await maintenanceClient.provePut(ownKey(keyPrefix, 'probe'), signal).catch(() => undefined);
     await wait(intervalMsOf(context), signal);
