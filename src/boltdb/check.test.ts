@@ -5,12 +5,12 @@ import { boltFile, type BucketContent, type BucketContents, type Entries, inMemo
 import { seeded } from '../../test/support/random.ts';
 import { type Bucket, type BucketParent, openBolt } from './bolt.ts';
 import { check, type CheckOptions, findDamage } from './check.ts';
-import type { Finding } from './errors.ts';
+import type { BoltFinding } from './errors.ts';
 import { leafEntries } from './page.ts';
 import type { Claims } from './walk.ts';
 import type { RandomAccess } from './random-access.ts';
 
-async function problems(file: RandomAccess, options?: CheckOptions): Promise<Finding[]> {
+async function problems(file: RandomAccess, options?: CheckOptions): Promise<BoltFinding[]> {
   return await Array.fromAsync(findDamage(file, options), ({ finding }) => finding);
 }
 

@@ -16,7 +16,7 @@ export interface PageLocation {
   readonly path?: readonly string[];
 }
 
-export interface Finding {
+export interface BoltFinding {
   readonly page: number | undefined;
   /** The bucket path of the page's tree; empty outside of trees. */
   readonly bucket: readonly string[];
@@ -24,7 +24,7 @@ export interface Finding {
 }
 
 export class Damage extends WardenError {
-  readonly finding: Finding;
+  readonly finding: BoltFinding;
 
   /** @param text replaces the default message and hint */
   constructor(location: PageLocation | string, reason: string, text?: { readonly message: string; readonly hint: string }) {

@@ -1,7 +1,7 @@
 /** The configuration of a section. Its type is derived from the option table, so that each option is defined only once. */
 import type { SecretValidator } from './formats/secret-validators.ts';
 import type { FormatName, Option, RawValue } from './options/option.ts';
-import type { History } from '../util/units.ts';
+import type { HistoryLimit } from '../util/units.ts';
 
 /** A secret is re-read for each use, so that changed files take effect. Never print it. */
 export interface Secret {
@@ -45,7 +45,7 @@ interface Types {
   count: number;
   /** A fraction from 0 to 1. */
   percent: number;
-  history: History;
+  history: HistoryLimit;
   /** In milliseconds. */
   duration: number;
   period: number;

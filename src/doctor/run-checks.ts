@@ -16,7 +16,7 @@ import { backups } from './checks/backups.ts';
 import { certificates } from './checks/certificates.ts';
 import { leadership } from './checks/leadership.ts';
 import { members } from './checks/members.ts';
-import { loadCatalog, quota } from './checks/quota.ts';
+import { loadQuotaCatalog, quota } from './checks/quota.ts';
 import { upgrade } from './checks/upgrade.ts';
 import { examineHost, type HostReport } from './host/examine.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
@@ -67,7 +67,8 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     ...shared,
     view,
     samples,
-    maintenance: () => (maintenance ??= reportMaintenance(cluster, context, { view, catalog: loadCatalog({ by, stored, cluster, view }) })),
+    maintenance: () =>
+      (maintenance ??= reportMaintenance(cluster, context, { view, catalog: loadQuotaCatalog({ by, stored, cluster, view }) })),
   });
   const finish = async (reports: readonly CheckReport[], host: HostReport, checkContext: CheckContext): Promise<DoctorRun> => ({
     cluster: cluster.name,

@@ -8,20 +8,20 @@ import type { JobContext } from '../context.ts';
 import { openStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 
-export interface StoredBackups {
+export interface OpenedBackups {
   readonly stores: readonly Store[];
   readonly catalog: Catalog;
 }
 
 export interface StoredSource {
   /** Returns undefined if the command has no stores, as with `--endpoints` alone. */
-  read(): Promise<StoredBackups | undefined>;
+  read(): Promise<OpenedBackups | undefined>;
   close(): Promise<void>;
 }
 
 export function storedSource({ name, backup }: ClusterConfig, { config, logger, signal }: JobContext): StoredSource {
   let opened: Promise<Store[]> | undefined;
-  let found: Promise<StoredBackups> | undefined;
+  let found: Promise<OpenedBackups> | undefined;
   return {
     async read() {
       if (backup.stores.length === 0) return undefined;
@@ -39,7 +39,7 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
   };
 }
 
-export async function listChangeLog(backups: StoredBackups | undefined, signal: AbortSignal): Promise<readonly StoredSegment[]> {
+export async function listChangeLog(backups: OpenedBackups | undefined, signal: AbortSignal): Promise<readonly StoredSegment[]> {
   return backups === undefined ? [] : (await readStoredChanges(backups.stores, backups.catalog.cluster, signal)).segments;
 }
 

@@ -6,7 +6,7 @@ import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
-import { runCommand } from '../platform/service/run-command.ts';
+import { runHostCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
@@ -245,5 +245,5 @@ async function existsIn(directories: readonly string[], name: string): Promise<b
 
 /** @returns undefined if systemctl is missing or fails */
 function systemctl(args: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  return runCommand('systemctl', args, abortAfter(SYSTEMCTL_TIMEOUT_MS, signal)).catch(() => undefined);
+  return runHostCommand('systemctl', args, abortAfter(SYSTEMCTL_TIMEOUT_MS, signal)).catch(() => undefined);
 }

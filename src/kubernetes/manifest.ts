@@ -6,7 +6,7 @@ import { rulesFor } from './manifest-rules.ts';
 import { toServedVersion } from './served-version.ts';
 import { yamlComment, yamlOf } from './yaml.ts';
 
-export interface Manifest {
+export interface ObjectManifest {
   readonly data: JsonObject;
   /** One sentence each, for the operator who applies the manifest. */
   readonly comments: readonly string[];
@@ -27,7 +27,7 @@ const SET_BY_SERVER = [
 /** These finalizers control a deletion in progress. If kept, they would affect the next deletion. */
 const DELETION_FINALIZERS: ReadonlySet<Json> = new Set(['foregroundDeletion', 'orphan']);
 
-export function manifestOf(object: StoredObject, { asStored }: { readonly asStored: boolean }): Manifest {
+export function manifestOf(object: StoredObject, { asStored }: { readonly asStored: boolean }): ObjectManifest {
   const draft = new Draft(object.data);
   if (asStored) {
     if (object.unknown.length > 0)
@@ -60,7 +60,7 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
 }
 
 /** Each object becomes a separate YAML document. */
-export function toYaml(manifests: readonly Manifest[]): string {
+export function toYaml(manifests: readonly ObjectManifest[]): string {
   return manifests.map(({ data, comments }) => `${comments.map((each) => `${yamlComment(each)}\n`).join('')}${yamlOf(data)}`).join('---\n');
 }
 

@@ -5,7 +5,7 @@ import type { Refusal } from '../data-dir/data-dir.ts';
 import type { EtcdService } from '../platform/service/types.ts';
 import { neededRelease } from '../platform/start/version.ts';
 import { formatBytes } from '../util/units.ts';
-import { quotaOf } from './quota.ts';
+import { configuredQuotaOf } from './quota.ts';
 
 /** A member of that cluster that responds to clients. */
 export interface JoinedMember extends Pick<ListedMember, 'peerUrls'> {
@@ -50,7 +50,7 @@ async function findSmallQuota(service: Joiner, others: readonly JoinedMember[], 
   const isFullAlready = others.some(({ status }) => status.alarms.some(({ type }) => type === 'NOSPACE'));
   const launch = await service.readLaunch(signal);
   if (isFullAlready || !launch.complete) return undefined;
-  const quota = quotaOf(launch);
+  const quota = configuredQuotaOf(launch);
   const bytes = Math.min(...others.map(({ status }) => status.dbSize));
   if (bytes < quota) return undefined;
   return {

@@ -1,14 +1,14 @@
 /** Compares a database with the quota in etcd's settings. Pure. */
 import { DEFAULT_QUOTA } from '../maintenance/observe/quota.ts';
 import { parseGoInteger } from '../platform/service/config-values.ts';
-import { type UsedSettings, valueOf } from '../platform/settings.ts';
+import { type UsedSettings, settingOf } from '../platform/settings.ts';
 
 /** Above this share of the quota, the first writes of the clients could raise NOSPACE. */
 const FULL = 0.8;
 
 /** A negative value turns the quota off. */
-export function quotaOf(used: UsedSettings): number {
-  const bytes = parseGoInteger(valueOf(used, 'quota-backend-bytes') ?? '') || DEFAULT_QUOTA;
+export function configuredQuotaOf(used: UsedSettings): number {
+  const bytes = parseGoInteger(settingOf(used, 'quota-backend-bytes') ?? '') || DEFAULT_QUOTA;
   return bytes < 0 ? Infinity : bytes;
 }
 

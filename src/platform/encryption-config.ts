@@ -8,7 +8,7 @@ import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { readText } from './instances/files.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './instances/pods.ts';
 import { listProcesses } from './instances/processes.ts';
-import { givenSettings, valueOf } from './settings.ts';
+import { givenSettings, settingOf } from './settings.ts';
 
 export interface ApiServerFile {
   /** The path on the host. Undefined if the API server runs without an encryption configuration. */
@@ -89,7 +89,7 @@ async function containersIn(manifests: readonly { readonly text: string | undefi
 }
 
 function flagOf(argv: readonly string[], name: string): string {
-  return valueOf({ settings: givenSettings(argv, []) }, name) ?? '';
+  return settingOf({ settings: givenSettings(argv, []) }, name) ?? '';
 }
 
 /** All addresses of this host count as one, because an API server usually connects to its member through the loopback. */

@@ -9,7 +9,7 @@ import { isAnyOnThisHost, isForeign, type Match, matchInstances, type WantedClus
 import type { Directories, EtcdInstance, Launch } from './instances/types.ts';
 import type { Platform } from './platform-table.ts';
 import type { RancherNode } from './rancher-node.ts';
-import { configFileOf, valueOf } from './settings.ts';
+import { configFileOf, settingOf } from './settings.ts';
 
 /** How one member runs. */
 export interface MemberSetup {
@@ -227,7 +227,7 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
       : {}),
     ...(next !== undefined && { clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls } }),
     ...(instance.running !== undefined && { isRunning: true }),
-    ...(platform === 'plain' && { quota: valueOf(effective, 'quota-backend-bytes') }),
+    ...(platform === 'plain' && { quota: settingOf(effective, 'quota-backend-bytes') }),
     ...(hasDirectories ? directories : { doubted: directories }),
   };
 }

@@ -49,7 +49,7 @@ export async function readOpenJournals(directory = JOURNAL_DIRECTORY): Promise<O
     const head = await readHead(path);
     if (head === undefined) unreadable.push(path);
     else if (head.state === 'running' || head.state === 'undoing')
-      open.push({ ...head, isLocked: await isListening(path.replace(/\.json$/, '.lock')) });
+      open.push({ ...head, isLocked: await isSocketListening(path.replace(/\.json$/, '.lock')) });
   }
   return { open, unreadable };
 }
@@ -63,7 +63,7 @@ async function readHead(path: string): Promise<JournalHead | undefined> {
   }
 }
 
-export async function isListening(path: string): Promise<boolean> {
+export async function isSocketListening(path: string): Promise<boolean> {
   const socket = connect(path);
   return succeeds(once(socket, 'connect')).finally(() => socket.destroy());
 }

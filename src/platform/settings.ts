@@ -50,13 +50,13 @@ export function writtenSettings(settings: readonly (readonly [flag: string, valu
  * Returns the value that etcd uses. If a flag is repeated, the last one wins.
  * @returns undefined for etcd's default
  */
-export function valueOf({ settings }: Pick<UsedSettings, 'settings'>, name: string): string | undefined {
+export function settingOf({ settings }: Pick<UsedSettings, 'settings'>, name: string): string | undefined {
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
 
 /** Reads a Boolean setting. It accepts what Go's flags and YAML 1.1 take for true. */
 export function isSet(used: Pick<UsedSettings, 'settings'>, name: string): boolean {
-  return /^(?:1|t|true|y|yes|on)$/i.test(valueOf(used, name) ?? '');
+  return /^(?:1|t|true|y|yes|on)$/i.test(settingOf(used, name) ?? '');
 }
 
 export function configFileOf(settings: readonly Setting[]): string | undefined {

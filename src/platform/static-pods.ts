@@ -38,13 +38,13 @@ function binaryOf(pod: string): keyof typeof IDENTIFYING_FLAGS {
 }
 
 /** @param pod the name of a kubeadm manifest without `.yaml`, or the absolute path of any manifest */
-export function manifestOf(pod: string): string {
+export function manifestPathOf(pod: string): string {
   return isAbsolute(pod) ? pod : join(MANIFESTS, `${pod}.yaml`);
 }
 
 /** Returns where the manifest is while its pod is stopped. Some kubelets also read the subdirectories of their directory. */
 export function heldPathOf(pod: string): string {
-  const manifest = manifestOf(pod);
+  const manifest = manifestPathOf(pod);
   return join(dirname(dirname(manifest)), `${basename(manifest)}${HELD}`);
 }
 
@@ -65,7 +65,7 @@ function endPods(pods: readonly string[], kill: string): string[] {
   const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
   return [
-    ...pods.map((pod) => command('mv', manifestOf(pod), heldPathOf(pod))),
+    ...pods.map((pod) => command('mv', manifestPathOf(pod), heldPathOf(pod))),
     'systemctl restart kubelet && sleep 3',
     `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
     'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
@@ -75,7 +75,7 @@ function endPods(pods: readonly string[], kill: string): string[] {
 }
 
 export function unparkPods(...pods: readonly string[]): string[] {
-  return pods.map((pod) => command('mv', heldPathOf(pod), manifestOf(pod)));
+  return pods.map((pod) => command('mv', heldPathOf(pod), manifestPathOf(pod)));
 }
 
 export function stopApiServers(): string[] {

@@ -16,7 +16,7 @@ import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { maxOf } from '../util/values.ts';
-import { fillsQuota, quotaOf } from '../member/quota.ts';
+import { fillsQuota, configuredQuotaOf } from '../member/quota.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
 import { sourceChoices } from './decide/history.ts';
@@ -168,7 +168,7 @@ async function checkSpaceFor({ prepared, source }: ChosenSource, destination: De
   const copies = appliesLog && source.onto !== undefined ? 2 : 1;
   await checkDiskSpace(planned?.member ?? member, {
     bytes,
-    defragments: launch !== undefined && fillsQuota(bytes, quotaOf(launch)),
+    defragments: launch !== undefined && fillsQuota(bytes, configuredQuotaOf(launch)),
     scratch: appliesLog ? { directory: scratchDirectory, bytes: copies * bytes } : undefined,
   });
 }
@@ -257,7 +257,7 @@ export async function findLaterObstacles(
   if (cutOff.some(isRunning))
     throw refused(closed, `add ${member.clientUrl} to listen-client-urls and advertise-client-urls on every host`);
   const full = 'the database fills the quota, so it is defragmented, and its history is compacted if that is not enough';
-  return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(bytes, quotaOf(launch)) ? [full] : [])];
+  return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(bytes, configuredQuotaOf(launch)) ? [full] : [])];
 }
 
 /** The members that the source lists are probed only if nothing else names them. */

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim } from '../format/claim.ts';
-import { type UsedSettings, valueOf } from '../platform/settings.ts';
+import { type UsedSettings, settingOf } from '../platform/settings.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
 // Importing node:http would load undici.
@@ -19,7 +19,7 @@ const FETCH_TIMEOUT_MS = 2_000;
 
 /** @returns a function that frees the port for etcd */
 export async function serveClaim(claim: Claim, launch: UsedSettings): Promise<() => Promise<void>> {
-  const urls = (valueOf(launch, 'listen-peer-urls') ?? DEFAULT_LISTEN_URL).split(',').filter((url) => /^https?:/.test(url));
+  const urls = (settingOf(launch, 'listen-peer-urls') ?? DEFAULT_LISTEN_URL).split(',').filter((url) => /^https?:/.test(url));
   const servers = urls.map((url) => {
     const { host, port } = parseEndpoint(url, false);
     // An old member takes the status 403 or 410 for its removal, and exits.

@@ -9,7 +9,7 @@ import { scratchDirectory } from '../config/scratch-directory.ts';
 import { hasData } from '../data-dir/data-dir.ts';
 import { exists, writeEdit } from '../data-dir/files.ts';
 import { refused } from '../errors.ts';
-import { runCommand } from '../platform/service/run-command.ts';
+import { runHostCommand } from '../platform/service/run-command.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import type { LocalConnection } from '../platform/instances/connection.ts';
 import { isSameFile } from '../platform/instances/files.ts';
@@ -17,7 +17,7 @@ import { readIdentity } from '../platform/instances/list.ts';
 import { readPodLaunches } from '../platform/instances/pods.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { readKubeletFacts } from '../platform/start/kubelet.ts';
-import { CONTROL_PLANE, heldPathOf, manifestOf, MANIFESTS } from '../platform/static-pods.ts';
+import { CONTROL_PLANE, heldPathOf, manifestPathOf, MANIFESTS } from '../platform/static-pods.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import { recordedIn } from './decide/progress.ts';
@@ -112,7 +112,7 @@ export async function readNewHostMember(): Promise<LocalMember> {
   const directories = { dataDir: DATA_DIR, walDir: undefined };
   return {
     platform: 'kubeadm',
-    label: `the static pod ${manifestOf('etcd')}`,
+    label: `the static pod ${manifestPathOf('etcd')}`,
     unit: 'etcd',
     name: hostname().toLowerCase(),
     ...directories,
@@ -242,7 +242,7 @@ export const INSTALL_STEP: StepWork<RebuildJournal> = {
       await writeEdit({ path, text: manifests[pod] }, signal);
       await chmod(path, 0o600);
     }
-    await runCommand('systemctl', ['enable', 'kubelet'], signal);
+    await runHostCommand('systemctl', ['enable', 'kubelet'], signal);
     await controlKubelet('restart', signal);
     return [`wrote ${paths.length + PODS.length} files of the control plane; copies are in ${copiesDirectoryOf(journal)}`];
   },

@@ -1,6 +1,6 @@
 /** The steps that are left to the operator after a recovery. Pure. */
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
-import { heldPathOf, manifestOf } from '../platform/static-pods.ts';
+import { heldPathOf, manifestPathOf } from '../platform/static-pods.ts';
 import { restartCaches } from '../restore/plan/steps.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
@@ -85,7 +85,7 @@ export function stepsAfterRebuild(
 
 /** `--join` refuses the data of a cluster that the recovery has not superseded. */
 function otherClusterStep(member: LocalMember, other: OldMember): Step {
-  const service = member.platform === 'kubeadm' ? ['--static-pod', manifestOf(member.unit)] : ['--unit', member.unit];
+  const service = member.platform === 'kubeadm' ? ['--static-pod', manifestPathOf(member.unit)] : ['--unit', member.unit];
   const addresses = ['--endpoints', member.clientUrl, '--peer-urls', other.peerUrls.join(',')];
   return {
     title: 'another cluster KEEPS SERVING: unless it is unrelated, make its host a member of this one',
@@ -112,7 +112,7 @@ export function evictionTimeOf({ clientsStartedMs }: RebuildJournal, health: Hea
 function evictionSteps(journal: RebuildJournal, health: Health | undefined): Step[] {
   const [nodes, time] = [overdueNodesOf(journal, health), evictionTimeOf(journal, health)];
   if (nodes.length === 0 || time === undefined) return [];
-  const pause = `\`${command('mv', manifestOf('kube-controller-manager'), heldPathOf('kube-controller-manager'))}\``;
+  const pause = `\`${command('mv', manifestPathOf('kube-controller-manager'), heldPathOf('kube-controller-manager'))}\``;
   return [
     {
       title: `before ${time}: let ${namesText(nodes)} reach this API server`,

@@ -15,7 +15,7 @@ import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare/prepare.ts';
 import { count } from '../util/plural.ts';
-import { quotaOf } from '../member/quota.ts';
+import { configuredQuotaOf } from '../member/quota.ts';
 import type { RestoredCheck } from '../restore/check/types.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
@@ -175,7 +175,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);
       journal.apiServers ??= await listApiServers(access, signal);
-      freed = await makeRoom(access, quotaOf(await service.readLaunch(signal)), context);
+      freed = await makeRoom(access, configuredQuotaOf(await service.readLaunch(signal)), context);
       // Other hosts must recognize it as a successor from the moment that it serves clients.
       await recordSuccession(journal, access, context);
     }

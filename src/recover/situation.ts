@@ -6,8 +6,8 @@ import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
 import type { StoredMember } from '../mvcc/members.ts';
-import { valueOf } from '../platform/settings.ts';
-import { type DataDirectory, inspectDataDir } from '../restore/from-member/inspect.ts';
+import { settingOf } from '../platform/settings.ts';
+import { type DataDirectory, inspectMemberData } from '../restore/from-member/inspect.ts';
 import { traceMembers } from '../restore/from-member/member-traces.ts';
 import { parseInitialCluster } from '../restore/build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
@@ -89,7 +89,7 @@ export async function readSituation(member: LocalMember, recorded: Recorded, con
 
 async function readEvidence(member: LocalMember, probe: AddressProbe, context: RecoverContext): Promise<Evidence> {
   const { signal, inputs } = context;
-  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+  const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
   signal.throwIfAborted();
   const { membersOnDisk, staleMembers } = await readMembersOnDisk(member, disk, signal);
   const newestBackup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
@@ -269,7 +269,7 @@ async function readMembersOf({ id }: Backup, context: RecoverContext): Promise<L
 /** `initial-cluster` can be out of date, and has no IDs. Without other data, it is the only trace of the other members. */
 async function readConfiguredPeers(member: LocalMember, signal: AbortSignal): Promise<ListedMember[]> {
   try {
-    const text = valueOf(await serviceOf(member).readLaunch(signal), 'initial-cluster');
+    const text = settingOf(await serviceOf(member).readLaunch(signal), 'initial-cluster');
     return [...parseInitialCluster(text ?? '')].map(([name, peerUrls]) => ({ id: 0n, name, peerUrls, clientUrls: [], learner: false }));
   } catch {
     return [];

@@ -1,7 +1,7 @@
 /** The steps that all modes share on a host, and what a failure says about that host. */
 import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { probePort } from '../etcd/cluster/port-state.ts';
-import { runCommand } from '../platform/service/run-command.ts';
+import { runHostCommand } from '../platform/service/run-command.ts';
 import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
 import type { HostStepName } from './decide/order.ts';
 import { hasChangedHost } from './decide/progress.ts';
@@ -86,7 +86,7 @@ export function hostWorkOf({ label, pods, units = [], dependents }: LocalMember)
         if (units[0] !== undefined) {
           const problem = await waitForApiServerUnit(units[0], signal);
           // 5: this host has no kubelet.
-          await runCommand('systemctl', ['try-restart', '--no-block', 'kubelet'], signal, [5]);
+          await runHostCommand('systemctl', ['try-restart', '--no-block', 'kubelet'], signal, [5]);
           return [problem === undefined ? 'the API server responds' : { warning: problem }];
         }
         await waitForApiServer({ timeoutMs: START_TIMEOUT_MS, signal });

@@ -9,8 +9,8 @@ import type { Succession } from '../format/succession.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
-import { isSet, valueOf } from '../platform/settings.ts';
-import { inspectDataDir } from '../restore/from-member/inspect.ts';
+import { isSet, settingOf } from '../platform/settings.ts';
+import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum } from './decide/gates.ts';
@@ -45,7 +45,7 @@ export async function observeSuccessor(journal: SavedJournal, recorded: Recorded
   const probe = new AddressProbe({ ...member, identity: undefined }, context);
   const joined = journal.mode === 'join' ? [{ peerUrls: [], clientUrls: [journal.joining.endpoint] }] : [];
   const responding = (await probe.probeMembers(joined)).filter(({ clusterId }) => clusterId === successor);
-  const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
+  const disk = await inspectMemberData(member.dataDir, member.walDir, context.signal).catch(() => undefined);
   const onDisk = disk?.log !== undefined && hex(disk.log.clusterId) !== successor ? [] : (disk?.summary.members ?? []).map(listedFrom);
   const lists = [...(await Promise.all(responding.map((each) => probe.fetchMembers(each)))), onDisk];
   const described = await probe.describe(successor, lists.find(({ length }) => length > 0) ?? []);
@@ -68,7 +68,8 @@ export async function readWritten(
   const { signal } = context;
   const own = (await new AddressProbe(member, context).responses()).find(({ clusterId }) => clusterId === successor);
   const keys = await countWrites(journal, context).catch(() => undefined);
-  const disk = own?.status === undefined ? await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined) : undefined;
+  const disk =
+    own?.status === undefined ? await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined) : undefined;
   signal.throwIfAborted();
   const start = BigInt(recordedIn(journal, 'restoreRecord').revision);
   return { revisions: (own?.status?.revision ?? disk?.summary.head.revision ?? start) - start, keys };
@@ -180,7 +181,7 @@ async function startOld(journal: SavedJournal, request: UndoRequest, context: Re
 async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: UndoRequest, context: RecoverContext): Promise<void> {
   const { member } = journal;
   const { signal } = context;
-  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+  const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
   const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
   const listed = disk?.summary.members.map(listedFrom) ?? inJournal.map(listedOf);
@@ -200,7 +201,7 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
 /** A member that starts without a quorum serves only its peers, so this uses the peer certificate of this host's member. */
 async function fetchPeerClusterId(other: OldMember, member: LocalMember, signal: AbortSignal): Promise<string | undefined> {
   const launch = await serviceOf(member).readLaunch(signal);
-  const tls = { certFile: valueOf(launch, 'peer-cert-file'), keyFile: valueOf(launch, 'peer-key-file') };
+  const tls = { certFile: settingOf(launch, 'peer-cert-file'), keyFile: settingOf(launch, 'peer-key-file') };
   const [peer] = await probePeers([listedOf(other)], tls, { signal, timeoutMs: PEER_TIMEOUT_MS });
   return peer?.clusterId === undefined ? undefined : hex(peer.clusterId);
 }

@@ -1,6 +1,6 @@
 import { WardenError } from '../errors.ts';
 import { CallFault } from './calls.ts';
-import { exists } from './object-errors.ts';
+import { alreadyExists } from './object-errors.ts';
 import type { CallOptions } from './types.ts';
 
 /** The operation that makes an object visible. */
@@ -27,7 +27,7 @@ export async function createObject({ location, key, find, call }: Creation, sign
     await call(async (inner, isSafe) => {
       const isFirst = ++attempts === 1;
       const found = isFirst && isSafe ? undefined : await find({ signal: inner });
-      if (found === 'other' || (isFirst && found !== undefined)) throw exists(location, key);
+      if (found === 'other' || (isFirst && found !== undefined)) throw alreadyExists(location, key);
       return found === 'ours';
     });
   } catch (error) {
@@ -39,7 +39,7 @@ export async function createObject({ location, key, find, call }: Creation, sign
     signal.throwIfAborted();
     if (!(error instanceof CallFault)) throw error;
     const { fault, code, message } = error.diagnosis;
-    if (fault !== 'no-parts' && fault !== 'missing') throw exists(location, key);
+    if (fault !== 'no-parts' && fault !== 'missing') throw alreadyExists(location, key);
     throw new WardenError(
       'store-misbehaves',
       `${location}: the parts of ${key} disappeared before the upload was complete (${code}: ${message})`,

@@ -5,7 +5,7 @@ export function missing(where: string, key: string, cause?: unknown): WardenErro
   return new WardenError('object-missing', `${where}: ${key} does not exist`, { cause });
 }
 
-export function exists(where: string, key: string): WardenError {
+export function alreadyExists(where: string, key: string): WardenError {
   return new WardenError('object-exists', `${where}: ${key} already exists, and etcd-warden never overwrites an object`);
 }
 

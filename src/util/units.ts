@@ -190,10 +190,10 @@ function wholeNumber(value: number): number | undefined {
 }
 
 /** How much etcd history to keep. */
-export type History = { readonly revisions: number } | { readonly ms: number };
+export type HistoryLimit = { readonly revisions: number } | { readonly ms: number };
 
 /** Parses `10000` or `10m`. Rejects 0, because compacting all history is never intended. */
-export function parseHistory(value: unknown): History | undefined {
+export function parseHistory(value: unknown): HistoryLimit | undefined {
   if (typeof value !== 'string' && typeof value !== 'number') return undefined;
   const text = String(value);
   if (/^[1-9]\d{0,14}$/.test(text)) return { revisions: Number(text) };
@@ -201,6 +201,6 @@ export function parseHistory(value: unknown): History | undefined {
   return ms === undefined || ms === 0 ? undefined : { ms };
 }
 
-export function formatHistory(history: History): string {
+export function formatHistory(history: HistoryLimit): string {
   return 'ms' in history ? formatDuration(history.ms) : String(history.revisions);
 }

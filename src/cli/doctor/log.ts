@@ -7,7 +7,7 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../doctor/advice/commands.ts';
 import { findingJson } from '../../doctor/json.ts';
-import { causeOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
+import { electionCauseOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
 import { diskClaim, isoSecond, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';
 import { type LogReport, readLog } from '../../doctor/log/read.ts';
 import { reasonOf } from '../../doctor/log/election-reasons.ts';
@@ -126,7 +126,7 @@ function logJson({ verdict, findings, gaps, members, names, elections, lines, un
       from: election.from === '' ? null : names.label(election.from),
       to: names.label(election.to),
       leaderlessMs: election.leaderlessMs === undefined ? null : Math.round(election.leaderlessMs),
-      cause: causeOf(election),
+      cause: electionCauseOf(election),
       reason: reasonOf(election, names),
     })),
   };

@@ -6,14 +6,14 @@ import type { Output } from './terminal.ts';
 import { printable } from './text.ts';
 import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
-export interface Failure {
+export interface CommandFailure {
   readonly exitCode: number;
   /** The error document described in docs/json.md. */
   readonly json: unknown;
   readonly text: string;
 }
 
-export function describeFailure(thrown: unknown): Failure {
+export function describeFailure(thrown: unknown): CommandFailure {
   const error = asError(thrown);
   const { code, hint } =
     error instanceof WardenError ? error : ({ code: error.name === 'AbortError' ? 'interrupted' : 'failed', hint: undefined } as const);
@@ -43,7 +43,7 @@ function messageOf(error: Error): string {
   return withoutNodeAdvice(error.message) || ((error as NodeJS.ErrnoException).code ?? error.name);
 }
 
-export function printFailure(failure: Failure, output: Output, json: boolean): void {
+export function printFailure(failure: CommandFailure, output: Output, json: boolean): void {
   if (json) output.out(jsonText(failure.json));
   else output.err(`${output.style('red', 'error:')} ${failure.text}`);
 }

@@ -3,7 +3,7 @@ import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
-import { inspectDataDir } from '../../restore/from-member/inspect.ts';
+import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
@@ -175,7 +175,7 @@ export async function previewDisk(
   disk: { readonly dataDir: string; readonly walDir: string | undefined },
   signal: AbortSignal,
 ): Promise<CommandResult> {
-  await inspectDataDir(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
+  await inspectMemberData(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
   const found = await inspectDisk(disk, signal);
   const ranked = rankSources(found === undefined ? [] : [found]);
   if (found === undefined || found.unfit === true)

@@ -14,7 +14,7 @@ import { listOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-manifests.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { type EtcdStatefulSet, findEtcd, unitOf } from '../../platform/statefulset/read.ts';
+import { type EtcdStatefulSet, findEtcdStatefulSet, unitOf } from '../../platform/statefulset/read.ts';
 import { command } from '../../util/quote.ts';
 import { refuseUnstartable } from '../../restore/plan/statefulset/gates.ts';
 import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job-manifest.ts';
@@ -89,7 +89,7 @@ async function loadManifests(invocation: RestoreInvocation): Promise<ManifestCon
   const objects: JsonObject[] = [];
   for (const file of files)
     objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
-  return contentsOf(objects, findEtcd(objects), invocation.options.image);
+  return contentsOf(objects, findEtcdStatefulSet(objects), invocation.options.image);
 }
 
 /** @throws WardenError `usage` */

@@ -23,7 +23,7 @@ import {
   suggestBytes,
   suggestDuration,
   suggestPeriod,
-  type History,
+  type HistoryLimit,
 } from '../../util/units.ts';
 
 /** Thrown for an invalid value. */
@@ -112,7 +112,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
       if (history !== undefined) return history;
       throw new BadValue(HISTORY, typeof value === 'string' ? didYouMean(suggestDuration(value)) : undefined);
     },
-    print: (value) => formatHistory(value as History),
+    print: (value) => formatHistory(value as HistoryLimit),
   },
   duration: {
     ...unitFormat('a duration such as 30s, 5m, 6h or 1d12h', parseDuration, suggestDuration),

@@ -7,7 +7,7 @@ import { sendHeartbeat } from '../../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { PostBackupTasks } from './post-backup/tasks.ts';
 import { retryDelayMs } from '../clock.ts';
-import { failureAt, type ClusterContext, type Failure } from './context.ts';
+import { failureAt, type ClusterContext, type JobFailure } from './context.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { isActive } from './leader-election.ts';
 import { recordBackup, recordFailure } from './job-metrics.ts';
@@ -27,7 +27,7 @@ export interface ScheduleStatus {
   readonly nextSlotMs: number | undefined;
   readonly running: { readonly slotMs: number; readonly attempt: number; readonly sinceMs: number } | undefined;
   readonly consecutiveFailures: number;
-  readonly lastError: Failure | undefined;
+  readonly lastError: JobFailure | undefined;
 }
 
 /** These errors persist until an operator changes something or the daemon restarts. */
@@ -71,7 +71,7 @@ export class BackupSchedule {
   #reloaded = new AbortController();
   #lastSuccessMs: number | undefined;
   #failures = 0;
-  #lastError: Failure | undefined;
+  #lastError: JobFailure | undefined;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
     this.#context = context;

@@ -23,7 +23,7 @@ export interface ClusterContext {
 }
 
 /** Why the last job of a kind failed. */
-export interface Failure {
+export interface JobFailure {
   /** In Unix milliseconds. */
   readonly atMs: number;
   readonly code: string;
@@ -31,6 +31,6 @@ export interface Failure {
   readonly hint: string | undefined;
 }
 
-export function failureAt(atMs: number, { code, message, hint }: WardenError): Failure {
+export function failureAt(atMs: number, { code, message, hint }: WardenError): JobFailure {
   return { atMs, code, message, hint };
 }

@@ -9,7 +9,7 @@ import type { QuotaWarning, Rule } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { retryDelayMs } from '../clock.ts';
-import { failureAt, type ClusterContext, type Failure } from './context.ts';
+import { failureAt, type ClusterContext, type JobFailure } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './job-metrics.ts';
 import { NoticeLog } from './quota/notice-log.ts';
@@ -36,7 +36,7 @@ export interface MaintenanceStatus {
   readonly nextMs: number | undefined;
   readonly last: (RoundSummary & { readonly atMs: number; readonly cause: string }) | undefined;
   /** Set if the last round failed before it had a plan. */
-  readonly error: Failure | undefined;
+  readonly error: JobFailure | undefined;
   /** Undefined if no round has run recently. */
   readonly quotaWarnings?: readonly QuotaWarning[] | undefined;
 }
@@ -96,7 +96,7 @@ export class MaintenanceSchedule {
   /** Consecutive rounds that did not succeed for a transient reason. */
   #attempts = 0;
   #last: MaintenanceStatus['last'];
-  #error: Failure | undefined;
+  #error: JobFailure | undefined;
 
   constructor(config: ClusterConfig, context: MaintenanceContext, onRoundEnd: () => void, takeBackup: () => Promise<unknown>) {
     this.notices = new NoticeLog(context);

@@ -9,7 +9,7 @@ import type { ReadyReport } from '../../http/types.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
 import type { DrillRecord } from '../../verify/drill-summary.ts';
-import type { Failure } from '../cluster/context.ts';
+import type { JobFailure } from '../cluster/context.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import type { JobView } from '../jobs/queue.ts';
@@ -112,7 +112,7 @@ function backupJson({ timeMs, kubernetes, filesGap: _filesGap, ...backup }: Inve
   return nullable({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
 }
 
-function failureJson({ atMs, code, message, hint }: Failure): object {
+function failureJson({ atMs, code, message, hint }: JobFailure): object {
   return nullable({ time: time(atMs), code, message, hint });
 }
 

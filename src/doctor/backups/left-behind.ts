@@ -11,7 +11,7 @@ import { readRunningLoss, withStoredData } from '../../restore/loss/acceptance.t
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
 import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { reportOf } from '../report.ts';
-import type { StoredBackups } from '../stored-backups.ts';
+import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
 import { identifyGeneration } from '../../changes/own-generation.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
@@ -24,7 +24,7 @@ type Subject = Pick<CheckContext, 'cluster' | 'view' | 'access' | 'succession' |
 /** @param backups with `changes` if the caller has listed the change log */
 export async function findWritesLeftBehind(
   subject: Subject,
-  backups: StoredBackups & { readonly changes?: StoredChanges | undefined },
+  backups: OpenedBackups & { readonly changes?: StoredChanges | undefined },
   effort: 'routine' | 'full',
 ): Promise<Finding[]> {
   const { cluster, view, access, context } = subject;

@@ -3,7 +3,7 @@ import type { X509Certificate } from 'node:crypto';
 import { readFailure } from '../../config/load/file-access.ts';
 import { readApiServerCertificates, type TlsFile } from '../../platform/instances/api-server.ts';
 import type { Launch } from '../../platform/instances/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { settingOf } from '../../platform/settings.ts';
 import type { LocalMembers } from '../local-members.ts';
 import { caChainOf, readCertificateFile } from './chain.ts';
 import { factsOf, type GatheredCertificates } from './gather.ts';
@@ -57,7 +57,7 @@ export async function readLocalCertificates({ instances, members }: LocalMembers
 
 /** etcd ignores the certificates of a port without TLS. */
 export function usedCertificatesOf(launch: Launch | undefined): TlsFile[] {
-  const isSecure = (...flags: readonly string[]): boolean => flags.some((flag) => /(?:https|unixs):/i.test(valueOf(launch!, flag) ?? ''));
+  const isSecure = (...flags: readonly string[]): boolean => flags.some((flag) => /(?:https|unixs):/i.test(settingOf(launch!, flag) ?? ''));
   const isUsed = (flag: string): boolean =>
     flag.startsWith('peer-') ? isSecure('listen-peer-urls', 'initial-cluster') : isSecure('listen-client-urls', 'listen-metrics-urls');
   return Object.entries(launch?.tlsFiles ?? {}).filter(([flag]) => !flag.endsWith('key-file') && isUsed(flag));

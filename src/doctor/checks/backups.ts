@@ -22,7 +22,7 @@ import { checkRootRole } from '../backups/root-role.ts';
 import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
-import type { StoredBackups } from '../stored-backups.ts';
+import type { OpenedBackups } from '../stored-backups.ts';
 import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
@@ -61,7 +61,7 @@ export const backups: DoctorCheck = {
 async function checkBackups(
   checkContext: CheckContext,
   configured: readonly StoreConfig[],
-  { stores, catalog: stored }: StoredBackups,
+  { stores, catalog: stored }: OpenedBackups,
 ): Promise<CheckReport> {
   const { cluster, context, succession, probedAtMs } = checkContext;
   const view = checkContext.view.members.length === 0 ? undefined : checkContext.view;

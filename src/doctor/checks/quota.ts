@@ -18,7 +18,7 @@ export const quota: DoctorCheck = { name: 'quota', run };
 
 async function run(checkContext: CheckContext): Promise<CheckReport> {
   const { context, cluster, by } = checkContext;
-  const catalog = loadCatalog(checkContext);
+  const catalog = loadQuotaCatalog(checkContext);
   let report: MaintenanceReport;
   try {
     report = await checkContext.maintenance();
@@ -60,7 +60,7 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
 };
 
 /** The daemon has its own samples of sizes and revisions. It lists the stores only during NOSPACE, when a backup matters. */
-export function loadCatalog({
+export function loadQuotaCatalog({
   by,
   stored,
   cluster,

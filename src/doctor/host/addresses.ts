@@ -5,7 +5,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ListedMember } from '../../etcd/types.ts';
 import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { settingOf } from '../../platform/settings.ts';
 import type { Peer } from './types.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
@@ -22,7 +22,7 @@ export interface OtherSigns {
 }
 
 export function votersInSettings({ effective }: EtcdInstance): Voter[] {
-  const pairs = (valueOf(effective, 'initial-cluster') ?? '').split(',').map((pair) => pair.trim().split('='));
+  const pairs = (settingOf(effective, 'initial-cluster') ?? '').split(',').map((pair) => pair.trim().split('='));
   const byName = Map.groupBy(pairs, ([name = '']) => name);
   return Array.from(byName, ([name, own]) => ({ name, peerUrls: own.flatMap(([, url]) => url ?? []), clientUrls: [] }));
 }
@@ -78,10 +78,10 @@ export async function findLostUrl(
   if (url === undefined || !isHttp(url)) return undefined;
   const [hasAddress, port] = await Promise.all([isAnyOnThisHost(listed, signal), probePort(url, signal, PROBE_TIMEOUT_MS)]);
   if (port === 'open') return undefined;
-  const advertisesOther = Boolean(valueOf(effective, 'initial-advertise-peer-urls')) && !effective.peerUrls.includes(url);
+  const advertisesOther = Boolean(settingOf(effective, 'initial-advertise-peer-urls')) && !effective.peerUrls.includes(url);
   if (hasAddress) return advertisesOther && pid !== undefined && port === 'refused' ? url : undefined;
   // Behind NAT, a host never has the public address that it advertises, but then it is not set to listen there either.
-  const isSetToListen = valueOf(effective, 'listen-peer-urls')?.includes(url) === true;
+  const isSetToListen = settingOf(effective, 'listen-peer-urls')?.includes(url) === true;
   const shouldRespond = pid !== undefined && PRIVATE_ADDRESS.test(new URL(url).hostname);
   return advertisesOther || isSetToListen || shouldRespond ? url : undefined;
 }

@@ -23,10 +23,10 @@ export interface MemberStats {
   readonly busyMs: number | undefined;
 }
 
-export type Cause = 'restarts' | 'disk' | 'process' | 'network' | 'unclear';
+export type InstabilityCause = 'restarts' | 'disk' | 'process' | 'network' | 'unclear';
 
 export interface Diagnosis {
-  readonly cause: Cause;
+  readonly cause: InstabilityCause;
   /** Several members if they share the cause. Empty if the metrics do not identify a member. */
   readonly atFault: readonly MemberStats[];
 }
@@ -51,7 +51,7 @@ const BUSIER_THAN_OTHERS = 5;
 const MIN_ELECTIONS = 2;
 
 /** @param canRuleOut all members have recent metrics, so causes that the metrics do not show can be ruled out */
-export function causeOf(members: readonly MemberStats[], elections: ElectionCount, canRuleOut: boolean): Diagnosis {
+export function instabilityOf(members: readonly MemberStats[], elections: ElectionCount, canRuleOut: boolean): Diagnosis {
   const restarted = members.filter(({ span }) => span.restarted);
   if (restarted.length > 0) return { cause: 'restarts', atFault: restarted };
   const late = lateMembers(members, elections);

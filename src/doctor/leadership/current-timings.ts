@@ -1,8 +1,8 @@
 /** Reads the heartbeat interval and election timeout of members that run on this host. */
 import type { ClusterView } from '../../etcd/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { settingOf } from '../../platform/settings.ts';
 import { readUsedSettings } from '../used-settings.ts';
-import { DEFAULT_TIMINGS, type Timings } from './timings.ts';
+import { DEFAULT_RAFT_TIMINGS, type Timings } from './timings.ts';
 
 /** @returns undefined if no member runs on this host, or its settings cannot be read */
 export async function readCurrentTimings(
@@ -13,8 +13,8 @@ export async function readCurrentTimings(
   const used = [...(await readUsedSettings(view, signal, root)).values()].find(({ complete }) => complete);
   return (
     used && {
-      heartbeatMs: Number(valueOf(used, 'heartbeat-interval') || DEFAULT_TIMINGS.heartbeatMs),
-      electionMs: Number(valueOf(used, 'election-timeout') || DEFAULT_TIMINGS.electionMs),
+      heartbeatMs: Number(settingOf(used, 'heartbeat-interval') || DEFAULT_RAFT_TIMINGS.heartbeatMs),
+      electionMs: Number(settingOf(used, 'election-timeout') || DEFAULT_RAFT_TIMINGS.electionMs),
     }
   );
 }

@@ -1,14 +1,14 @@
 /** Detects member problems that will lead to leader elections, or already slow down writes. Pure. */
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
 import type { Finding } from '../types.ts';
-import { type Cause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type MemberStats } from './cause.ts';
-import { DEFAULT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
+import { type InstabilityCause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type MemberStats } from './cause.ts';
+import { DEFAULT_RAFT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
 import { busyText, fsyncText, lateText, linksText, namesOf } from './messages.ts';
 
 export interface LeadershipFinding extends Finding {
   /** The IDs of the members whose disk or CPU is at fault. */
   readonly suspects: readonly string[];
-  readonly cause: Cause;
+  readonly cause: InstabilityCause;
   /** Set if the remedy is to change the timings. */
   readonly timings?: Timings;
 }
@@ -84,7 +84,7 @@ function slowPeers(members: readonly MemberStats[], current: Timings | undefined
       'if only one member is affected, its etcd may instead be paused or starved of CPU',
       `this latency needs ${timingsText(wanted)} on all members. ` +
         (current === undefined
-          ? `If they already have these values, ignore this. The plan assumes etcd's defaults, ${timingsText(DEFAULT_TIMINGS)}`
+          ? `If they already have these values, ignore this. The plan assumes etcd's defaults, ${timingsText(DEFAULT_RAFT_TIMINGS)}`
           : `They currently have ${timingsText(current)}`),
     ],
     suspects: atFault.map(({ id }) => id),

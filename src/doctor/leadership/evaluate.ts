@@ -1,6 +1,6 @@
 /** Evaluates leadership stability from two metrics samples of each member. Pure. */
 import type { MetricsSample } from '../metrics-sample.ts';
-import { causeOf, hasSlowDisk, type MemberStats } from './cause.ts';
+import { instabilityOf, hasSlowDisk, type MemberStats } from './cause.ts';
 import { earlySigns, type LeadershipFinding, timingsOf } from './early-signs.ts';
 import { type ElectionCount, electionsIn, churnOf } from './leader-changes.ts';
 import { type Incident, explain, needsTimings } from './explain.ts';
@@ -60,13 +60,13 @@ function ongoingChangesFinding(
   lately: ElectionCount,
   context: Context,
 ): LeadershipFinding {
-  const recent = causeOf(latest, lately, context.missing.length === 0);
-  const [members, diagnosis] = recent.cause === 'unclear' ? [sinceStart, causeOf(sinceStart, lately, false)] : [latest, recent];
+  const recent = instabilityOf(latest, lately, context.missing.length === 0);
+  const [members, diagnosis] = recent.cause === 'unclear' ? [sinceStart, instabilityOf(sinceStart, lately, false)] : [latest, recent];
   return electionFinding('leader-changes', { elections: lately, failedWrites: failedWrites(latest), members, diagnosis }, context);
 }
 
 function pastChangesFinding(members: readonly MemberStats[], elections: ElectionCount, context: Context): LeadershipFinding {
-  const diagnosis = causeOf(members, elections, false);
+  const diagnosis = instabilityOf(members, elections, false);
   return electionFinding('leader-changed', { elections, failedWrites: failedWrites(members), members, diagnosis }, context);
 }
 

@@ -2,9 +2,9 @@
 import { plural, times } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
-import { type Cause, type Diagnosis, hasSlowDisk, isStarved, slowLinks, type MemberStats } from './cause.ts';
+import { type InstabilityCause, type Diagnosis, hasSlowDisk, isStarved, slowLinks, type MemberStats } from './cause.ts';
 import type { ElectionCount } from './leader-changes.ts';
-import { DEFAULT_TIMINGS, type Timings, timingsText } from './timings.ts';
+import { DEFAULT_RAFT_TIMINGS, type Timings, timingsText } from './timings.ts';
 import { busyText, fsyncText, lateText, linksText, namesOf, networkText } from './messages.ts';
 
 export interface Incident {
@@ -39,18 +39,18 @@ export function explain(code: 'leader-changes' | 'leader-changed', incident: Inc
 export function needsTimings({
   diagnosis,
   wanted,
-  current = DEFAULT_TIMINGS,
+  current = DEFAULT_RAFT_TIMINGS,
 }: Pick<Incident, 'diagnosis' | 'wanted' | 'current'>): boolean {
   return diagnosis.cause === 'network' && wanted.electionMs > current.electionMs;
 }
 
-function costText({ elections: { count, ms }, failedWrites: failed, current = DEFAULT_TIMINGS }: Incident): string {
+function costText({ elections: { count, ms }, failedWrites: failed, current = DEFAULT_RAFT_TIMINGS }: Incident): string {
   const stopped = Math.min(ms, count * current.electionMs * TIMEOUTS_PER_ELECTION);
   const writes = failed === 0 ? '' : `, and ${failed} ${plural(failed, 'write')} failed`;
   return `the leader changed ${times(count)} in ${formatDurationShort(ms)}: about ${formatDurationShort(stopped)} without writes${writes}`;
 }
 
-const CAUSE_TEXTS: Readonly<Record<Cause, string>> = {
+const CAUSE_TEXTS: Readonly<Record<InstabilityCause, string>> = {
   restarts: 'etcd was restarted',
   disk: 'the disk is too slow',
   process: 'etcd stalls repeatedly, because it is paused or starved of CPU',
@@ -68,7 +68,7 @@ function suspectText({ diagnosis: { cause, atFault }, members }: Incident): stri
   return `the suspect is not a single member, but something that ${namesOf(atFault)} share: on each of them, ${CAUSE_TEXTS[cause]}`;
 }
 
-const EVIDENCE: Readonly<Record<Cause, (incident: Incident) => readonly (string | undefined)[]>> = {
+const EVIDENCE: Readonly<Record<InstabilityCause, (incident: Incident) => readonly (string | undefined)[]>> = {
   restarts: ({ diagnosis: { atFault } }) =>
     atFault.map(({ name, span }) => `${name} was started ${formatDurationShort(span.ageMs ?? 0)} ago`),
   disk: ({ members, diagnosis: { atFault } }) => [
@@ -107,7 +107,7 @@ function ruledOut(what: string, why: string | undefined): string | undefined {
 function timingsAdvice(incident: Incident): string | undefined {
   const { diagnosis, wanted, current } = incident;
   const assumed =
-    current === undefined ? `, if they have etcd's defaults (${timingsText(DEFAULT_TIMINGS)})` : ` from ${timingsText(current)}`;
+    current === undefined ? `, if they have etcd's defaults (${timingsText(DEFAULT_RAFT_TIMINGS)})` : ` from ${timingsText(current)}`;
   if (needsTimings(incident)) return `the usual round trips need ${timingsText(wanted)}: raise them on all members${assumed}`;
   switch (diagnosis.cause) {
     case 'disk':
@@ -121,7 +121,7 @@ function timingsAdvice(incident: Incident): string | undefined {
   }
 }
 
-const REMEDIES: Readonly<Record<Cause, (incident: Incident) => string>> = {
+const REMEDIES: Readonly<Record<InstabilityCause, (incident: Incident) => string>> = {
   restarts: ({ diagnosis: { atFault } }) => `Check the etcd log on ${namesOf(atFault)} to find out why etcd exited.`,
   disk: ({ diagnosis: { atFault } }) =>
     `Find out what else writes to the disk of ${namesOf(atFault)}. Move that workload to a different disk, or etcd to a faster one.`,

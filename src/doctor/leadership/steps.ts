@@ -8,13 +8,13 @@ import type { Step } from '../../step.ts';
 import { planRollout } from '../rolling.ts';
 import { etcdctlCommand, locationOf } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
-import type { Cause } from './cause.ts';
-import { DEFAULT_TIMINGS, roundsTo, type Timings } from './timings.ts';
+import type { InstabilityCause } from './cause.ts';
+import { DEFAULT_RAFT_TIMINGS, roundsTo, type Timings } from './timings.ts';
 
 export interface Remedy {
   /** Member IDs in hex. */
   readonly suspects: readonly string[];
-  readonly cause: Cause;
+  readonly cause: InstabilityCause;
   /** The timings to set on all members. */
   readonly timings?: Timings | undefined;
   readonly current: Timings | undefined;
@@ -27,7 +27,7 @@ export async function planLeadershipSteps(
   { suspects, cause, timings, current, preVote }: Remedy,
 ): Promise<readonly Step[]> {
   if (cause === 'network') {
-    const [first = [], ...rest] = timings === undefined ? [] : roundsTo(timings, current ?? DEFAULT_TIMINGS);
+    const [first = [], ...rest] = timings === undefined ? [] : roundsTo(timings, current ?? DEFAULT_RAFT_TIMINGS);
     return planRollout(checkContext, [preVote ? [{ flag: 'pre-vote', value: 'true' }, ...first] : first, ...rest]);
   }
   if (cause !== 'disk' && cause !== 'process') return [];

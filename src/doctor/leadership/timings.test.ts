@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
 import { readCurrentTimings } from './current-timings.ts';
-import { DEFAULT_TIMINGS, roundsTo, timingsFor } from './timings.ts';
+import { DEFAULT_RAFT_TIMINGS, roundsTo, timingsFor } from './timings.ts';
 
 test("the heartbeat interval is about the slowest round trip, and the election timeout ten times that, within etcd's limits", () => {
   expect(timingsFor(0.002)).toEqual({ heartbeatMs: 100, electionMs: 1_000 });
@@ -16,8 +16,8 @@ test('the timings change in two rounds, so that no election times out between tw
   const far = { heartbeatMs: 250, electionMs: 2_500 };
   const heartbeat = (value: string) => [{ flag: 'heartbeat-interval', value }];
   const election = (value: string) => [{ flag: 'election-timeout', value }];
-  expect(roundsTo(far, DEFAULT_TIMINGS)).toEqual([election('2500'), heartbeat('250')]);
-  expect(roundsTo(DEFAULT_TIMINGS, far)).toEqual([heartbeat('100'), election('1000')]);
+  expect(roundsTo(far, DEFAULT_RAFT_TIMINGS)).toEqual([election('2500'), heartbeat('250')]);
+  expect(roundsTo(DEFAULT_RAFT_TIMINGS, far)).toEqual([heartbeat('100'), election('1000')]);
   expect(roundsTo(far, { heartbeatMs: 250, electionMs: 1_250 })).toEqual([election('2500')]);
   expect(roundsTo(far, far)).toEqual([]);
 });
@@ -47,7 +47,7 @@ describe('the timings of a member on this host', () => {
     runs(8, ['/usr/bin/etcd', '--advertise-client-urls=https://10.9.9.9:2379', '--heartbeat-interval=900']);
     expect(await find()).toBeUndefined();
     runs(9, ['/usr/bin/etcd', '--name=m1', '--advertise-client-urls', `http://127.0.0.1:2379,${CLIENT}`]);
-    expect(await find()).toEqual(DEFAULT_TIMINGS);
+    expect(await find()).toEqual(DEFAULT_RAFT_TIMINGS);
     runs(9, ['etcd', '-heartbeat-interval', '200'], ['ETCD_NAME=m1', 'ETCD_ELECTION_TIMEOUT=3000', `ETCD_ADVERTISE_CLIENT_URLS=${CLIENT}`]);
     expect(await find()).toEqual({ heartbeatMs: 200, electionMs: 3_000 });
   });

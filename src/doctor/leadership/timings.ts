@@ -7,7 +7,7 @@ export interface Timings {
 }
 
 /** The defaults from server/embed/config.go, which are the same in 3.4 to 3.7. */
-export const DEFAULT_TIMINGS: Timings = { heartbeatMs: 100, electionMs: 1_000 };
+export const DEFAULT_RAFT_TIMINGS: Timings = { heartbeatMs: 100, electionMs: 1_000 };
 
 /** maxElectionMs in the same file. etcd does not start with a higher value. */
 const MAX_ELECTION_TIMEOUT_MS = 50_000;
@@ -18,7 +18,7 @@ const STEP_MS = 50;
 /** @param roundTripSeconds the slowest round trip between two members */
 export function timingsFor(roundTripSeconds: number): Timings {
   const rounded = Math.ceil((roundTripSeconds * 1000) / STEP_MS) * STEP_MS;
-  const heartbeatMs = Math.min(MAX_ELECTION_TIMEOUT_MS / ELECTION_HEARTBEATS, Math.max(DEFAULT_TIMINGS.heartbeatMs, rounded));
+  const heartbeatMs = Math.min(MAX_ELECTION_TIMEOUT_MS / ELECTION_HEARTBEATS, Math.max(DEFAULT_RAFT_TIMINGS.heartbeatMs, rounded));
   return { heartbeatMs, electionMs: heartbeatMs * ELECTION_HEARTBEATS };
 }
 

@@ -1,6 +1,6 @@
 /** Describes the causes of leader elections. */
 import { formatDurationShort } from '../../util/units.ts';
-import { type Cause, causeOf, type Election } from './elections.ts';
+import { type ElectionCause, electionCauseOf, type Election } from './elections.ts';
 import type { Names } from './names.ts';
 
 /** Explains why the old leader lost leadership, as far as the log proves it. */
@@ -8,7 +8,7 @@ export function reasonOf(election: Election, names: Names): string {
   const { signs, from, seenBy } = election;
   const old = from === '' ? 'the leader' : names.label(from);
   const { lateMs, syncMs } = signs;
-  const reasons: Readonly<Record<Cause, string>> = {
+  const reasons: Readonly<Record<ElectionCause, string>> = {
     'handed-over': `${old} transferred leadership on request`,
     stopped: `${old} was stopped`,
     restarted: `${old} exited without a stop signal, and was restarted`,
@@ -24,7 +24,7 @@ export function reasonOf(election: Election, names: Names): string {
     unclear: `${names.label(election.to)} requested votes: ${old} had sent no heartbeats, or transferred leadership`,
     unseen: `the election happened while ${names.label(seenBy)} was not running`,
   };
-  const cause = causeOf(election);
+  const cause = electionCauseOf(election);
   const both = syncMs !== undefined && (cause === 'silent' || cause === 'unclear');
   return `${reasons[cause]}${both ? `. The disk of ${names.label(seenBy)} was slow too: a sync took ${formatDurationShort(syncMs)}` : ''}`;
 }

@@ -50,16 +50,16 @@ export const CAUSES = [
   'unclear',
   'unseen',
 ] as const;
-export type Cause = (typeof CAUSES)[number];
+export type ElectionCause = (typeof CAUSES)[number];
 
 /** Elections with these causes are intentional. */
-const PLANNED: readonly Cause[] = ['handed-over', 'stopped'];
+const PLANNED: readonly ElectionCause[] = ['handed-over', 'stopped'];
 
 export function isPlanned(election: Election): boolean {
-  return PLANNED.includes(causeOf(election));
+  return PLANNED.includes(electionCauseOf(election));
 }
 
-export function causeOf({ from, seenBy, signs }: Election): Cause {
+export function electionCauseOf({ from, seenBy, signs }: Election): ElectionCause {
   const own = from === seenBy;
   if (signs.stopped === true) return 'stopped';
   if (signs.handedOver === true) return signs.ended === true ? 'stopped' : 'handed-over';

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { causeOf, MAX_KEPT_ELECTIONS } from './elections.ts';
+import { electionCauseOf, MAX_KEPT_ELECTIONS } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
 
 const START = Date.parse('2026-12-21T05:00:00Z');
@@ -28,7 +28,7 @@ function read(...lines: readonly string[]): Promise<LogReport> {
   return readLog(input, { signal: new AbortController().signal, now: () => new Date(START) });
 }
 
-const causes = ({ elections }: LogReport) => elections.kept.map(causeOf);
+const causes = ({ elections }: LogReport) => elections.kept.map(electionCauseOf);
 
 describe('the reason why a leader lost leadership', () => {
   it('is the disk only if a WAL sync was slow', async () => {

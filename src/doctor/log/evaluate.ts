@@ -5,13 +5,13 @@ import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { MANUAL_REASON } from '../advice/recover.ts';
 import type { Finding } from '../types.ts';
-import { causeOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
+import { electionCauseOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
 import { type Exit, isWait } from '../../etcd/log/exits.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
 import type { PeerTlsError } from '../../etcd/log/peer-tls.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
-import type { History } from './history.ts';
+import type { LogHistory } from './history.ts';
 import type { Names } from './names.ts';
 import { reasonOf } from './election-reasons.ts';
 
@@ -28,7 +28,7 @@ const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed', 'out-of-m
 export const NO_ENDPOINTS_NOTE = 'without a configuration file, add --endpoints with a healthy member';
 
 export interface ParsedLog {
-  readonly members: readonly History[];
+  readonly members: readonly LogHistory[];
   readonly names: Names;
   readonly elections: ElectionSummary;
   /** The time of the last log line. */
@@ -52,7 +52,7 @@ export function findingsOf(parsed: ParsedLog): readonly Finding[] {
 }
 
 /** The exit that the member has not recovered from comes first. Earlier ones are its evidence, or else a warning. */
-function exitFindings(member: History, names: Names): Finding[] {
+function exitFindings(member: LogHistory, names: Names): Finding[] {
   const subject = labelOf(member, names);
   const [last, ...earlier] = member.exits.list();
   if (last === undefined) return [];
@@ -90,7 +90,7 @@ function peerTlsFindings({ members, names, endMs }: ParsedLog): Finding[] {
   return [...new Map(findings.map((finding) => [finding.remedy, finding])).values()];
 }
 
-function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {
+function replaceSteps(member: Pick<LogHistory, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {
   const name = names.nameOf(member.id) || member.name || member.id;
   const urls = removed ? names.urlsOf(member.id) : [];
   const replace = ['etcd-warden member replace', name === '' ? 'NAME' : quote(name)];
@@ -115,7 +115,7 @@ function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'
 }
 
 /** A log rarely shows whether other members exist: etcd can exit before it lists them, and --initial-cluster may be out of date. */
-function recoverSteps({ name, dataDir }: History): Step[] {
+function recoverSteps({ name, dataDir }: LogHistory): Step[] {
   const directory = dataDir.startsWith('/') ? ['--data-dir', dataDir] : [];
   return [
     {
@@ -164,7 +164,7 @@ function withRecoveryCaveat({ steps, ...finding }: Finding): Finding {
 
 /** Decides which side is wrong: the one that has no contact with any member of its own cluster. */
 function wrongClusterFindings(
-  member: History,
+  member: LogHistory,
   peers: readonly string[],
   { members, names }: Pick<ParsedLog, 'members' | 'names'>,
   theirs: string,
@@ -191,7 +191,7 @@ function wrongClusterFindings(
 
 /** Members connect only to addresses in their cluster's member list, so the callers consider this member one of theirs. */
 function foreignCallerFindings(
-  member: History,
+  member: LogHistory,
   { names, theirs, calls, callers }: { names: Names; theirs: string; calls: string; callers: ReadonlySet<string> },
 ): Finding[] {
   const own = labelOf(member, names);
@@ -241,7 +241,7 @@ function leaderless({ members, names, endMs = 0 }: ParsedLog): Finding[] {
   });
 }
 
-function unreachablePeers({ unreachable }: History, names: Names): string[] {
+function unreachablePeers({ unreachable }: LogHistory, names: Names): string[] {
   const labelsWith = (wanted: string): string =>
     [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
   const [ended, silent] = [labelsWith('ended'), labelsWith('silent')];
@@ -293,11 +293,13 @@ function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
 function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
   // A member that keeps exiting has its own finding, with the cause.
   const exiting = new Set(members.filter(({ exits }) => exits.list().some(({ times }) => times > 1)).map(({ id }) => id));
-  const unplanned = kept.filter((election) => !isPlanned(election) && !(exiting.has(election.from) && causeOf(election) === 'restarted'));
+  const unplanned = kept.filter(
+    (election) => !isPlanned(election) && !(exiting.has(election.from) && electionCauseOf(election) === 'restarted'),
+  );
   const worst = busiest(unplanned);
   if (worst.length < ELECTION_THRESHOLD.elections) return [];
   const [most] = losses;
-  const reasons = Map.groupBy(worst, (election) => `${causeOf(election)} ${election.from}`);
+  const reasons = Map.groupBy(worst, (election) => `${electionCauseOf(election)} ${election.from}`);
   const evidence = [...reasons]
     .map(([, elections]) => elections)
     .toSorted((a, b) => b.length - a.length)
@@ -326,7 +328,7 @@ function busiest(elections: readonly Election[]): readonly Election[] {
 }
 
 /** etcd logs `likely from slow disk` for every late heartbeat, whatever its cause. */
-export function diskClaim(members: readonly History[]): string | undefined {
+export function diskClaim(members: readonly LogHistory[]): string | undefined {
   const blamed = members.reduce((sum, member) => sum + member.blamedDisk, 0);
   const slow = members.reduce((sum, member) => sum + member.slowSyncs, 0);
   const longest = formatDurationShort(Math.max(0, ...members.map(({ longestSyncMs }) => longestSyncMs)));
@@ -338,6 +340,6 @@ export function diskClaim(members: readonly History[]): string | undefined {
     : `${claim}, and ${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
 }
 
-export function labelOf({ name, id }: Pick<History, 'name' | 'id'>, names: Names): string {
+export function labelOf({ name, id }: Pick<LogHistory, 'name' | 'id'>, names: Names): string {
   return names.nameOf(id) || name || id || 'an unnamed member';
 }

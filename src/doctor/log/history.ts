@@ -33,7 +33,7 @@ export interface Leaderless {
 /** No real cluster has more members. */
 const MAX_MEMBERS = 100;
 
-export class History {
+export class LogHistory {
   id = '';
   name = '';
   version = '';
@@ -107,7 +107,7 @@ export class History {
   }
 
   /** @param start what the new process logged before its ID */
-  continueWith(start: History): void {
+  continueWith(start: LogHistory): void {
     this.learn(start);
     this.name = start.name || this.name;
     for (const id of start.listed) this.listed.add(id);

@@ -6,7 +6,7 @@
 import type { Elections } from './elections.ts';
 import type { LogEvent } from '../../etcd/log/events.ts';
 import type { LoggedEvent } from '../../etcd/log/reader.ts';
-import { History } from './history.ts';
+import { LogHistory } from './history.ts';
 import type { Names } from './names.ts';
 
 /** A file with more members is not the log of a real cluster. */
@@ -14,24 +14,24 @@ const MAX_MEMBERS = 200;
 
 /** A stream of lines: the whole file, or what one host or pod logged. */
 interface Stream {
-  history: History;
+  history: LogHistory;
   /** The members that have logged to this stream since the last process start. */
-  readonly seen: Set<History>;
+  readonly seen: Set<LogHistory>;
   /** Whether the lines of several members are interleaved. */
   mixed: boolean;
   /** Whether the process has logged its name, but not yet its ID. */
   starting: boolean;
   /** The member of the previous process. */
-  previous?: History;
+  previous?: LogHistory;
 }
 
 export class Members {
   readonly #elections: Elections;
   readonly #names: Names;
-  readonly #byId = new Map<string, History>();
-  readonly #all = new Set<History>();
+  readonly #byId = new Map<string, LogHistory>();
+  readonly #all = new Set<LogHistory>();
   readonly #streams = new Map<string, Stream>();
-  #unknown: History | undefined;
+  #unknown: LogHistory | undefined;
   /** The number of lines that could belong to any of several members. */
   unassigned = 0;
 
@@ -41,7 +41,7 @@ export class Members {
   }
 
   /** Returns the members that logged something relevant. */
-  list(): readonly History[] {
+  list(): readonly LogHistory[] {
     const all = [...this.#all];
     const identified = new Set(all.filter(({ id }) => id !== '').map(({ id }) => this.#names.nameOf(id)));
     return all.filter(
@@ -117,8 +117,8 @@ export class Members {
     return stream;
   }
 
-  #history(): History {
-    const history = new History(this.#elections);
+  #history(): LogHistory {
+    const history = new LogHistory(this.#elections);
     if (this.#all.size < MAX_MEMBERS) this.#all.add(history);
     return history;
   }
@@ -167,7 +167,7 @@ export class Members {
   }
 
   /** The new process belongs to a member that is already known. */
-  #become(stream: Stream, known: History): void {
+  #become(stream: Stream, known: LogHistory): void {
     this.#all.delete(stream.history);
     known.exits.adopt(stream.history.exits);
     known.continueWith(stream.history);
@@ -176,12 +176,12 @@ export class Members {
   }
 }
 
-function isAnonymous({ id, name }: History): boolean {
+function isAnonymous({ id, name }: LogHistory): boolean {
   return id === '' && name === '';
 }
 
 /** Whether a second member logs its name while the first one is still starting. */
-function isConcurrentStart({ id, name, exits }: History, loggedName: string | undefined): boolean {
+function isConcurrentStart({ id, name, exits }: LogHistory, loggedName: string | undefined): boolean {
   const isStarting = name !== '' && id === '' && exits.last === undefined;
   return isStarting && loggedName !== undefined && loggedName !== name;
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { causeOf } from './elections.ts';
+import { electionCauseOf } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
 import { reasonOf } from './election-reasons.ts';
 
@@ -24,7 +24,7 @@ function read(content: string | Buffer, chunkBytes = 10_000): Promise<LogReport>
 
 function timeline({ elections, names }: LogReport): string[] {
   return elections.kept.map(
-    (election) => `${election.term} ${names.label(election.from)} ${names.label(election.to)} ${causeOf(election)}`,
+    (election) => `${election.term} ${names.label(election.from)} ${names.label(election.to)} ${electionCauseOf(election)}`,
   );
 }
 

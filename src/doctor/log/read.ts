@@ -10,7 +10,7 @@ import { Elections, type ElectionSummary } from './elections.ts';
 import { EventReader } from '../../etcd/log/reader.ts';
 import { textFormat } from './formats.ts';
 import { findingsOf } from './evaluate.ts';
-import type { History } from './history.ts';
+import type { LogHistory } from './history.ts';
 import { Members } from './members.ts';
 import { Names } from './names.ts';
 import { inOrder } from './order.ts';
@@ -23,7 +23,7 @@ export interface LogReport {
   /** What cannot be determined from the log, and why. */
   readonly gaps: readonly string[];
   /** The members whose logs the file contains. */
-  readonly members: readonly History[];
+  readonly members: readonly LogHistory[];
   readonly names: Names;
   readonly elections: ElectionSummary;
   readonly lines: number;

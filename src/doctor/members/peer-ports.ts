@@ -10,7 +10,7 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { isSameList } from '../../platform/service/settings-text.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { settingOf } from '../../platform/settings.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import type { CommandBuilders } from '../rolling/command-builders.ts';
@@ -60,7 +60,7 @@ function movedFinding(view: ClusterView, { member, local }: ClosedPeerPort, etcd
 function closedFinding(port: ClosedPeerPort): Finding | undefined {
   const { member, state, local } = port;
   if (local === undefined || (local.hasAddress && state === 'unknown')) return unreachableFinding(port);
-  const listening = valueOf(local.instance.effective, 'listen-peer-urls') ?? 'http://localhost:2380';
+  const listening = settingOf(local.instance.effective, 'listen-peer-urls') ?? 'http://localhost:2380';
   const isSetToListen = member.peerUrls.some((url) => listening.includes(url));
   if (local.hasAddress && isSetToListen) return unreachableFinding(port);
   // Behind NAT, a host may not reach its own public address.

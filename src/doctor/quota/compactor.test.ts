@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { clusterOf } from '../../../test/support/maintenance/planner.ts';
 import { maintenanceConfig } from '../../../test/support/daemon-fakes.ts';
 import type { ClusterState } from '../../maintenance/planner/types.ts';
-import { compactorOf, isMaintained } from './compactor.ts';
+import { compactorFactsOf, isMaintained } from './compactor.ts';
 
 const HOUR_MS = 3_600_000;
 
 describe('the history is compacted by', () => {
   const by = (changes: Partial<ClusterState>) =>
-    compactorOf(clusterOf(3, { revision: 500_000n, compactRevision: 0n, ...changes }), maintenanceConfig());
+    compactorFactsOf(clusterOf(3, { revision: 500_000n, compactRevision: 0n, ...changes }), maintenanceConfig());
   test('Kubernetes, if its key exists', () => expect(by({ kubernetes: true })).toBe('kubernetes'));
   test('etcd, if the compacted revision advances', () => expect(by({ compactRevision: 400_000n })).toBe('etcd'));
   test('nothing, if the compacted revision never advanced', () => expect(by({})).toBe('none'));

@@ -12,7 +12,7 @@ const KEEP = { revisions: 10_000 };
 /** With these rules, there is too little history to decide, or its extent is unknown. */
 const UNCLEAR: ReadonlySet<Rule> = new Set<Rule>(['keeps-everything', 'not-needed', 'no-time-known', 'compact-revision-unknown', 'done']);
 
-export function compactorOf(state: ClusterState, maintenance: ClusterConfig['maintenance']): QuotaFacts['compactor'] {
+export function compactorFactsOf(state: ClusterState, maintenance: ClusterConfig['maintenance']): QuotaFacts['compactor'] {
   if (state.kubernetes === true) return 'kubernetes';
   if (state.kubernetes === undefined) return undefined;
   if (typeof state.autoCompaction === 'object') return isRetentionIgnored(state.autoCompaction, state) ? 'none' : 'etcd';

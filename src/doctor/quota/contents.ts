@@ -8,7 +8,7 @@ import { openCopies } from '../../inspect/copies.ts';
 import { openKeyIndex } from '../../inspect/index/open.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import type { StoredBackups } from '../stored-backups.ts';
+import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext } from '../types.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { Contents } from './types.ts';
@@ -43,12 +43,12 @@ export async function loadContents(checkContext: CheckContext): Promise<Contents
 }
 
 /** Backups of an earlier cluster are irrelevant to this one. */
-function newestOf({ catalog }: StoredBackups, { view }: CheckContext): Backup | undefined {
+function newestOf({ catalog }: OpenedBackups, { view }: CheckContext): Backup | undefined {
   const clusterId = hex(view.clusterId);
   return catalog.backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged' && backup.manifest.clusterId === clusterId);
 }
 
-async function readContents(backup: Backup, { stores }: StoredBackups, { cluster, context }: CheckContext): Promise<Contents | undefined> {
+async function readContents(backup: Backup, { stores }: OpenedBackups, { cluster, context }: CheckContext): Promise<Contents | undefined> {
   const signal = abortAfter(INDEX_READ_TIMEOUT_MS, context.signal);
   const identities = await loadIdentities(cluster);
   const snapshot = await openCopies(backup, { stores, identities, signal });

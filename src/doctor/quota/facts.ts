@@ -3,7 +3,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
 import { quotaWarningsOf } from '../../maintenance/planner/quota/notices.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
-import { compactorOf, isMaintained } from './compactor.ts';
+import { compactorFactsOf, isMaintained } from './compactor.ts';
 import type { QuotaFacts } from './types.ts';
 
 export function quotaFacts(
@@ -18,7 +18,7 @@ export function quotaFacts(
     forecast,
     contents: undefined,
     warnings: quotaWarningsOf(state, policyOf(maintenance, false)),
-    compactor: compactorOf(state, maintenance),
+    compactor: compactorFactsOf(state, maintenance),
     maintained: isMaintained(state, maintenance, { by, sampledMs: samples.sizes.at(-1)?.timeMs }),
   };
 }

@@ -2,7 +2,7 @@
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
-import { type Manifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
+import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
 import { plural } from '../../util/plural.ts';
@@ -42,7 +42,7 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
 }
 
 type ManifestResult =
-  | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly object: StoredObject }
+  | { readonly kind: 'manifest'; readonly manifest: ObjectManifest; readonly object: StoredObject }
   | { readonly kind: 'sealed'; readonly sealed: string }
   | { readonly kind: 'secret' | 'foreign' };
 

@@ -14,12 +14,12 @@ const OBJECT_PREFIXES = [Buffer.from('k8s\0'), Buffer.from([0xd9, 0xd9, 0xf7])];
 const BRACE = 0x7b;
 
 /** Whether the API server could have written this plaintext. */
-export function isObject(plain: Buffer): boolean {
+export function isApiObject(plain: Buffer): boolean {
   return plain[0] === BRACE || OBJECT_PREFIXES.some((prefix) => startsWith(plain, prefix));
 }
 
 /** The prefix of the values that a provider encrypts. */
-export function prefixOf(provider: Exclude<Provider, { kind: 'identity' }>): string {
+export function ciphertextPrefixOf(provider: Exclude<Provider, { kind: 'identity' }>): string {
   return `k8s:enc:${provider.kind}:${provider.kind === 'kms' ? provider.version : 'v1'}:${provider.name}:`;
 }
 
@@ -32,7 +32,7 @@ export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffe
   const plain = orUndefined(() => OPEN[provider.kind](provider.key, sealed, key));
   if (plain === undefined) return undefined;
   // With aescbc, a wrong key yields valid padding once in 256 attempts.
-  return isObject(plain) ? plain : undefined;
+  return isApiObject(plain) ? plain : undefined;
 }
 
 const OPEN: Readonly<Record<'aesgcm' | 'aescbc' | 'secretbox', (secret: Buffer, sealed: Buffer, key: Buffer) => Buffer>> = {

@@ -7,7 +7,7 @@ import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
 import { startsWith } from '../../util/values.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
-import { decrypt, isObject, prefixOf } from './decrypt.ts';
+import { decrypt, isApiObject, ciphertextPrefixOf } from './decrypt.ts';
 import { ResourceNames } from './resource-of-key.ts';
 import { Sampler } from './sampler.ts';
 
@@ -111,7 +111,7 @@ export class KeyTrial {
    */
   take(key: Buffer, value: Buffer): Buffer | undefined {
     if (isEncryptedAtRest(value)) return this.#takeEncrypted(key, value);
-    if (this.#encrypts && isObject(value)) this.#takePlain(key, value);
+    if (this.#encrypts && isApiObject(value)) this.#takePlain(key, value);
     return value;
   }
 
@@ -156,15 +156,15 @@ export class KeyTrial {
   }
 
   #parseReference(head: string, providers: readonly Provider[]): KeyReference {
-    const matching = providers.find((provider) => provider.kind !== 'identity' && head.startsWith(prefixOf(provider)));
+    const matching = providers.find((provider) => provider.kind !== 'identity' && head.startsWith(ciphertextPrefixOf(provider)));
     // A key name can contain colons, so the configuration determines where the name ends.
-    const text = matching === undefined || matching.kind === 'identity' ? /^(?:[^:]*:){1,5}/.exec(head)![0] : prefixOf(matching);
+    const text = matching === undefined || matching.kind === 'identity' ? /^(?:[^:]*:){1,5}/.exec(head)![0] : ciphertextPrefixOf(matching);
     const [, , kind = '', version = '', ...name] = text.slice(0, -1).split(':');
     return {
       prefix: Buffer.from(text),
       provider: kind === 'kms' ? `kms ${version}` : kind,
       name: name.join(':'),
-      keys: providers.filter((each): each is KeyProvider => 'key' in each && prefixOf(each) === text),
+      keys: providers.filter((each): each is KeyProvider => 'key' in each && ciphertextPrefixOf(each) === text),
       current: providers[0],
       plugin: matching?.kind === 'kms' ? matching : undefined,
       group: undefined,

@@ -2,7 +2,7 @@
 import { fetchJson } from '../../etcd/client/http-json.ts';
 import { goDuration } from '../../etcd/log/values.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { configFileOf, givenSettings, type UsedSettings, valueOf } from '../../platform/settings.ts';
+import { configFileOf, givenSettings, type UsedSettings, settingOf } from '../../platform/settings.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import type { ClusterState } from '../planner/types.ts';
 import { findLocalMembers } from './local-members.ts';
@@ -35,7 +35,7 @@ async function fetchFlags(access: ClusterAccess, endpoint: string, signal: Abort
 
 /** Follows parseCompactionRetention in etcd's embed/etcd.go: a plain number means hours, or revisions in that mode. */
 export function autoCompactionOf(used: UsedSettings, version: string): AutoCompaction {
-  const retention = valueOf(used, 'auto-compaction-retention') ?? '';
+  const retention = settingOf(used, 'auto-compaction-retention') ?? '';
   if (retention === '') return used.complete ? 'off' : undefined;
   if (!/^\+?[\d.]/.test(retention)) return undefined;
   const isNumber = /^\+?\d+$/.test(retention);
@@ -52,7 +52,7 @@ export function autoCompactionOf(used: UsedSettings, version: string): AutoCompa
 /** Before 3.6, `periodic` is only the default of the flag. A configuration file has no default, and an empty flag clears it. */
 function modeOf(used: UsedSettings, version: string): string | undefined {
   const name = 'auto-compaction-mode';
-  const given = valueOf(used, name) ?? '';
+  const given = settingOf(used, name) ?? '';
   if (given !== '') return given;
   const isBefore36 = /^3\.[0-5]\./.test(version);
   const usesFile = configFileOf(used.settings) !== undefined;

@@ -6,7 +6,7 @@ import { forecast, type SizeSample } from './forecast.ts';
 import { compactTo } from './compaction-target.ts';
 import { predictedPauseMs, rateOf, ratesToStore } from './defrag-rate.ts';
 import type { PastDefrag } from './types.ts';
-import { isWithin } from './view.ts';
+import { happenedWithin } from './view.ts';
 
 describe('the defragmentation rate', () => {
   const defrag = (inUseBytes: number, tookMs: number): PastDefrag => ({
@@ -252,10 +252,10 @@ describe('crossed thresholds', () => {
 });
 
 test('a timestamp in the future delays the next step by no more than the usual interval', () => {
-  expect(isWithin(NOW_MS - 100, 1000, NOW_MS)).toBe(true);
-  expect(isWithin(NOW_MS + 100, 1000, NOW_MS)).toBe(true);
-  expect(isWithin(NOW_MS - 1000, 1000, NOW_MS)).toBe(false);
-  expect(isWithin(NOW_MS + 86_400_000, 1000, NOW_MS)).toBe(false);
+  expect(happenedWithin(NOW_MS - 100, 1000, NOW_MS)).toBe(true);
+  expect(happenedWithin(NOW_MS + 100, 1000, NOW_MS)).toBe(true);
+  expect(happenedWithin(NOW_MS - 1000, 1000, NOW_MS)).toBe(false);
+  expect(happenedWithin(NOW_MS + 86_400_000, 1000, NOW_MS)).toBe(false);
 });
 
 test('the prediction follows the pause, and starts over when a member stops or starts blocking', () => {

@@ -18,7 +18,7 @@ import {
   wouldFill,
 } from './thresholds.ts';
 import type { MemberState, Rule } from './types.ts';
-import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
+import { isConfirmed, isDone, isStreaming, happenedWithin, type View } from './view.ts';
 import { cannotWait, keepsFreePages, pausesWholeCluster } from './free-pages.ts';
 import { isCutShort } from './quota/pressure.ts';
 import { diskSpace } from './gates-disk.ts';
@@ -140,7 +140,7 @@ function hasTrialFailed(view: View): boolean {
       past.revision === String(state.revision) &&
       past.compactRevision === state.compactRevision?.toString() &&
       Math.abs(member.dbSize - past.afterBytes) < SIZE_TOLERANCE_BYTES;
-    const isBackingOff = request.kind === 'routine' && isWithin(past.atMs, TRIAL_BACKOFF_FACTOR * past.tookMs, state.nowMs);
+    const isBackingOff = request.kind === 'routine' && happenedWithin(past.atMs, TRIAL_BACKOFF_FACTOR * past.tookMs, state.nowMs);
     return isUnchanged || isBackingOff || isDone(member, view);
   });
 }
@@ -167,7 +167,7 @@ function snapshotStream(member: MemberState): readonly RuleCheck[] {
 
 function cooldown({ id, name }: MemberState, { state, policy }: View): readonly RuleCheck[] {
   const atMs = state.past.defrags[id]?.atMs;
-  if (atMs === undefined || !isWithin(atMs, policy.cooldownMs, state.nowMs)) return [];
+  if (atMs === undefined || !happenedWithin(atMs, policy.cooldownMs, state.nowMs)) return [];
   const ago = formatDurationShort(Math.max(0, state.nowMs - atMs));
   const message = `${name} was defragmented ${ago} ago; maintenance.cooldown is ${formatDurationShort(policy.cooldownMs)}`;
   return [refusedCheck('cooldown', message, { member: name, againMs: atMs + policy.cooldownMs })];

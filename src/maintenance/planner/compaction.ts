@@ -2,7 +2,7 @@
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from './check.ts';
-import { awaitCompaction, compacting } from './defragmentation.ts';
+import { compactionWaitOf, compacting } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { newestRevisionWarnings } from './gates-versions.ts';
 import { sameRevision, backedUp } from './gates-degraded.ts';
@@ -117,5 +117,5 @@ function afterCompaction(view: View, gates: readonly RuleCheck[]): Decision {
   const checks = [...gates, running];
   if (!isRefused(running)) return { checks, reasons: [refusedCheck('done', 'the history was compacted in this round')], complete: true };
   const refusals = gates.filter(isRefused);
-  return { ...(refusals.length > 0 ? {} : { action: awaitCompaction(view) }), checks, reasons: [...refusals, running] };
+  return { ...(refusals.length > 0 ? {} : { action: compactionWaitOf(view) }), checks, reasons: [...refusals, running] };
 }

@@ -32,14 +32,14 @@ export function defragmentation(members: readonly MemberState[], reason: Reason,
   }
   if (gateRefusals.length > 0) return { checks, reasons: [...gateRefusals, ...memberRefusals] };
   // A defragmentation would copy pages that the compaction is about to free.
-  if (isRefused(running)) return { action: awaitCompaction(view), checks, reasons: [running, ...memberRefusals] };
+  if (isRefused(running)) return { action: compactionWaitOf(view), checks, reasons: [running, ...memberRefusals] };
   const next = nextAmong(candidates, view);
   if (next === undefined) return { checks, reasons: memberRefusals };
   if ('rule' in next) return { checks: [...checks, next], reasons: [next, ...memberRefusals] };
   return { action: next, checks, reasons: memberRefusals };
 }
 
-export function awaitCompaction({ members }: View): Action {
+export function compactionWaitOf({ members }: View): Action {
   return { kind: 'await-compaction', members: members.filter((member) => member.compacting).map(({ id }) => id) };
 }
 

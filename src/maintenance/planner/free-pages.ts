@@ -7,7 +7,7 @@ import { MAX_UNUSABLE_SHARE } from './quota/growth.ts';
 import { isCutShort } from './quota/pressure.ts';
 import { ALMOST_FULL, freeBytes, isAboutToRaiseNoSpace, isNearQuota, quotaShareOf, sizesOf, type Sizes } from './thresholds.ts';
 import type { ClusterState, MemberState, Policy } from './types.ts';
-import { isWithin } from './view.ts';
+import { happenedWithin } from './view.ts';
 
 /** From this share of the quota on, a file keeps no free pages. The EtcdQuotaNear alert has the same limit. */
 export const MAX_KEPT_FILE_SHARE = 0.99;
@@ -58,7 +58,7 @@ function hasRoomToGrow(member: MemberState, state: ClusterState, policy: Limits)
 function willHistoryRefill(member: MemberState, state: ClusterState): boolean {
   const { live, past, revision, compactRevision = 0n, nowMs } = state;
   if (live === undefined) return isCutShort(state);
-  if (isCutShort(state) && isWithin(past.cut?.atMs ?? 0, RECENT_CUT_MS, nowMs)) return true;
+  if (isCutShort(state) && happenedWithin(past.cut?.atMs ?? 0, RECENT_CUT_MS, nowMs)) return true;
   // Half-empty pages look like history, but without revisions there is none.
   const historyBytes = Math.min(member.dbSizeInUse - storedBytesOf(live), Number(revision - compactRevision) * MAX_REQUEST_BYTES);
   return historyBytes >= MIN_HISTORY_PER_FREE_BYTE * freeBytes(member);

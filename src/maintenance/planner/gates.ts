@@ -9,7 +9,7 @@ import { checkOf, passedCheck, refusedCheck, type RuleCheck, type Purpose } from
 import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
 import { degradedGates } from './gates-degraded.ts';
-import { isHealthy, isWithin, type View, whyDegraded } from './view.ts';
+import { isHealthy, happenedWithin, type View, whyDegraded } from './view.ts';
 import { pausesWholeCluster } from './free-pages.ts';
 import { singleMember } from './gates-single-member.ts';
 import { diskFilled } from './gates-disk.ts';
@@ -81,7 +81,7 @@ function backingOff({ state, request, noSpace }: View): RuleCheck {
   const { failure } = state.past;
   if (request.kind !== 'routine' || failure === undefined) return passedCheck('backing-off', 'no backoff from a failed round applies');
   const waitMs = backoffMs(failure.count, noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF);
-  if (!isWithin(failure.atMs, waitMs, state.nowMs))
+  if (!happenedWithin(failure.atMs, waitMs, state.nowMs))
     return passedCheck('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
   const rounds = plural(failure.count, 'the last round', `the last ${failure.count} rounds`);
   return refusedCheck('backing-off', `${rounds} failed (${failure.reason}); the next round is delayed by ${formatDurationShort(waitMs)}`, {

@@ -20,7 +20,7 @@ import { gatesFor } from './gates.ts';
 import { freeSpaceHint } from './live-data.ts';
 import { isNearQuota, quotaShareOf, shareText, sizesForDisarming, sizesInRecovery } from './thresholds.ts';
 import type { AlarmState } from './types.ts';
-import { isZeroId, isStreaming, isWithin, memberCommand, type View } from './view.ts';
+import { isZeroId, isStreaming, happenedWithin, memberCommand, type View } from './view.ts';
 
 /** Measured from the start of the round. A stalled reader must not block recovery forever. */
 export const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
@@ -94,7 +94,7 @@ const AMPLE_FREE_SHARE = 0.5;
 function tooSoon(view: View): RuleCheck {
   const { state, request } = view;
   const { disarmedMs } = state.past;
-  if (disarmedMs === undefined || !isWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
+  if (disarmedMs === undefined || !happenedWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
     return passedCheck('disarm-too-soon', 'NOSPACE was not disarmed recently');
   const share = Math.max(
     0,

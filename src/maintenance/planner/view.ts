@@ -131,7 +131,7 @@ export function withClockSetBack(request: RoundRequest, { nowMs }: Pick<ClusterS
  * Whether this time is less than `spanMs` away. Times in the future come from a wrong clock. They count for no longer
  * than the span, so a clock jump can neither skip a delay nor extend it for years.
  */
-export function isWithin(atMs: number, spanMs: number, nowMs: number): boolean {
+export function happenedWithin(atMs: number, spanMs: number, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < spanMs;
 }
 

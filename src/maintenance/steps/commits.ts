@@ -3,7 +3,7 @@ import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
-import { withMember, type StepContext } from './step-context.ts';
+import { withStepClient, type StepContext } from './step-context.ts';
 
 /** Freed pages count only after up to this many commits. */
 export const STALE_COMMITS = 3;
@@ -42,7 +42,7 @@ async function seesAdvances(wanted: number, intervals: number, state: ClusterSta
   const intervalMs = intervalMsOf(context);
   let revision: bigint | undefined;
   let advances = 0;
-  return withMember(context, member, (client) =>
+  return withStepClient(context, member, (client) =>
     poll({ timeoutMs: Infinity, intervalMs, signal }, async ({ attempt }) => {
       const status = await client.status(signal).catch(() => undefined);
       if (status === undefined) return false;

@@ -19,7 +19,7 @@ import { isOwnCompaction } from '../planner/compactor.ts';
 import { pastCutOf } from '../planner/quota/cut-result.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { areClientsWriting, awaitCommits, STALE_COMMITS } from './commits.ts';
-import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
+import { memberOf, nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
 /** A cut waits for the slower members as long as the first one took, and at least this long. */
 const MIN_GRACE_MS = 2_000;
@@ -175,7 +175,7 @@ async function confirmOnEachMember(revision: bigint, state: ClusterState, contex
   const done = await withProgress(context, 'waiting for every member to finish compacting', () =>
     Promise.all(
       members.map((member) =>
-        withMember(context, member, (client) => client.compact(revision, { timeoutMs, signal })).then(
+        withStepClient(context, member, (client) => client.compact(revision, { timeoutMs, signal })).then(
           () => true,
           (error: unknown) => {
             signal.throwIfAborted();

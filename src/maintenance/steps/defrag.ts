@@ -15,7 +15,7 @@ import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
 import { startPauseMeter, type PauseMeter } from './pause-meter.ts';
 import { seemsDead, waitUntilServing } from './wait-for-member.ts';
-import { memberOf, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
+import { memberOf, unexpectedResult, withStepClient, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
 import { upstreamMessage } from '../../etcd/error-causes.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
@@ -36,7 +36,7 @@ const MIN_VERIFIED_GAIN_BYTES = 4 << 20;
 export async function defragment(action: Defrag, state: ClusterState, context: StepContext): Promise<StepOutcome> {
   const member = memberOf(state, action.member);
   if (member === undefined || !member.reachable) return { stale: `${action.member} no longer responds` };
-  return withMember(context, member, async (client) => {
+  return withStepClient(context, member, async (client) => {
     const status = await client.status(context.signal).catch((error: unknown) => {
       context.signal.throwIfAborted();
       const { code, message } = errorDetails(error);

@@ -7,7 +7,7 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
-import { nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
+import { nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
 /** @throws WardenError `surprise` when etcd still rejects writes, or etcd's own error */
 export async function disarm(
@@ -24,7 +24,7 @@ export async function disarm(
   const started = performance.now();
   events.progress({ step: 'disarm', message: `disarming NOSPACE for ${names}` });
   crashPoint('before-disarm');
-  await withMember(context, target, async (client) => {
+  await withStepClient(context, target, async (client) => {
     for (const id of ids) await client.disarmNoSpace(id, signal);
   });
   crashPoint('mid-disarm');

@@ -4,7 +4,7 @@ import { WardenError } from '../../errors.ts';
 import { transferLeadership } from '../../etcd/client/leadership-transfer.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
+import { memberOf, nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
 const HINT = 'the leader was not defragmented; check for an overloaded or partitioned member, and retry';
 
@@ -23,7 +23,7 @@ export async function moveLeader(
   let wasNotLeader = false;
   const moved = await transferLeadership({
     request: () =>
-      withMember(context, from, (client) => client.moveLeader(BigInt(`0x${to.id}`), signal)).catch((error: unknown) => {
+      withStepClient(context, from, (client) => client.moveLeader(BigInt(`0x${to.id}`), signal)).catch((error: unknown) => {
         wasNotLeader = error instanceof WardenError && error.code === 'refused';
         throw error;
       }),

@@ -74,7 +74,7 @@ export function nameOf(state: ClusterState, id: string): string {
   return memberOf(state, id)?.name ?? id;
 }
 
-export async function withMember<T>(
+export async function withStepClient<T>(
   context: Pick<StepContext, 'open'>,
   member: MemberState,
   work: (client: StepClient) => Promise<T>,

@@ -5,7 +5,7 @@ import { readStartFacts } from '../../platform/start/facts.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { versionOfImage } from '../../platform/start/version.ts';
-import { quotaOf } from '../quota.ts';
+import { configuredQuotaOf } from '../quota.ts';
 import type { NextStart } from './start-gates.ts';
 
 export async function readNextStart(instance: EtcdInstance, next: Launch, now: Date, signal: AbortSignal): Promise<NextStart> {
@@ -20,7 +20,7 @@ export async function readNextStart(instance: EtcdInstance, next: Launch, now: D
     obstacles: findStartObstacles({ ...facts, kubelet }),
     version: facts.binary?.version ?? versionOfImage(next.image),
     database,
-    quota: isQuotaKnown ? quotaOf(next) : undefined,
-    formerQuota: quotaOf(running ?? effective),
+    quota: isQuotaKnown ? configuredQuotaOf(next) : undefined,
+    formerQuota: configuredQuotaOf(running ?? effective),
   };
 }

@@ -1,6 +1,6 @@
 /** Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates. */
 import { basename, join } from 'node:path';
-import { givenSettings, type UsedSettings, valueOf } from '../settings.ts';
+import { givenSettings, type UsedSettings, settingOf } from '../settings.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { readText, viewThrough, WHOLE_HOST } from './files.ts';
 import { tlsFilesOf } from './launch.ts';
@@ -113,7 +113,7 @@ export async function readApiServerCertificates(
   });
   for (const server of [...(await readApiServerPods(root)), unit])
     if (await reachesCluster(etcdServersOf(server), { instances, own, urls }, root))
-      files.push(...Object.entries(tlsFilesOf(CERTIFICATE_FLAGS, (flag) => valueOf(server, flag), server.view)));
+      files.push(...Object.entries(tlsFilesOf(CERTIFICATE_FLAGS, (flag) => settingOf(server, flag), server.view)));
   return files;
 }
 
@@ -153,6 +153,6 @@ async function readApiServerPods(root: string): Promise<ApiServer[]> {
 
 function etcdServersOf(used: Pick<ApiServer, 'settings'>): string[] {
   // An override has the form GROUP/RESOURCE#URL;URL.
-  const overrides = (valueOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
-  return [...(valueOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
+  const overrides = (settingOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
+  return [...(settingOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isForClients } from '../../util/net/client-certificate.ts';
 import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
-import { isSet, valueOf } from '../settings.ts';
+import { isSet, settingOf } from '../settings.ts';
 import { certificatesIn, isIssuedBy, isNamed } from './certificates.ts';
 import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
@@ -74,7 +74,7 @@ async function lacksClientUsage(path: string | undefined, root: string): Promise
 
 /** etcd ignores --auto-tls if it is given a certificate. */
 function usesAutoTls(launch: Launch): boolean {
-  return isSet(launch, 'auto-tls') && !valueOf(launch, 'cert-file');
+  return isSet(launch, 'auto-tls') && !settingOf(launch, 'cert-file');
 }
 
 /** The generated certificate is not used unasked: it verifies only this member, so the others would seem to be down. */

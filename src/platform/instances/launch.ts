@@ -1,6 +1,6 @@
 /** Derives the effective settings and the host's directories from an etcd command line, by etcd's own rules. */
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { configFileOf, givenSettings, type UsedSettings, valueOf, withConfigFile } from '../settings.ts';
+import { configFileOf, givenSettings, type UsedSettings, settingOf, withConfigFile } from '../settings.ts';
 import { unknownIn } from '../statefulset/unknown-values.ts';
 import { readText } from './files.ts';
 import type { Certificates, EtcdCommand, FileView, Launch } from './types.ts';
@@ -27,7 +27,7 @@ export async function readLaunch(command: EtcdCommand): Promise<Launch> {
   const opaque = command.opaque ?? (configFile === undefined ? computedFlags(args) : undefined);
   const complete = gap === undefined && opaque === undefined;
   const value = (name: string): string | undefined => {
-    const text = valueOf(used, name) || (complete ? DEFAULTS[name] : undefined);
+    const text = settingOf(used, name) || (complete ? DEFAULTS[name] : undefined);
     return text === undefined || unknownIn(text) !== undefined ? undefined : text;
   };
   const urls = (name: string): string[] => (value(name) ?? '').split(',').flatMap((url) => url.trim().replace(/\/$/, '') || []);
@@ -59,9 +59,9 @@ function unknownDirectories(unknown: string): LaunchDirectories {
 }
 
 function directoriesOf(used: UsedSettings, view: FileView, gap: string | undefined): LaunchDirectories {
-  const [data, wal] = [valueOf(used, 'data-dir') || undefined, valueOf(used, 'wal-dir') || undefined];
+  const [data, wal] = [settingOf(used, 'data-dir') || undefined, settingOf(used, 'wal-dir') || undefined];
   if (data === undefined && gap !== undefined) return unknownDirectories(gap);
-  const written = data ?? `${valueOf(used, 'name') || DEFAULTS['name']}.etcd`;
+  const written = data ?? `${settingOf(used, 'name') || DEFAULTS['name']}.etcd`;
   const computed = unknownIn(written) ?? unknownIn(wal ?? '');
   if (computed !== undefined) return unknownDirectories(`the path depends on ${computed}`);
   const relative = [written, wal].find((path) => path !== undefined && !isAbsolute(path));

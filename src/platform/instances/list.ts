@@ -2,7 +2,7 @@
 import { hex } from '../../etcd/ids.ts';
 import { readWalIdentity } from '../../data-dir/data-dir.ts';
 import { orAbort } from '../../util/waiting.ts';
-import { configFileOf, valueOf } from '../settings.ts';
+import { configFileOf, settingOf } from '../settings.ts';
 import { listContainers } from './containers.ts';
 import { listDistributions } from './distributions.ts';
 import { listStaticPods } from './pods.ts';
@@ -74,7 +74,7 @@ async function linkProcesses(
     ({ next }, { launch }) => isSameMember(next, launch),
     // Only root may read kubeadm's manifest, but everyone sees the arguments of its process.
     ({ platform, next }, { launch }) =>
-      platform === 'kubeadm' && next.name === undefined && valueOf(launch, 'trusted-ca-file') === '/etc/kubernetes/pki/etcd/ca.crt',
+      platform === 'kubeadm' && next.name === undefined && settingOf(launch, 'trusted-ca-file') === '/etc/kubernetes/pki/etcd/ca.crt',
     ({ platform }, { launch }) => platform === 'rke2' && configFileOf(launch.settings)?.endsWith('/server/db/etcd/config') === true,
   ];
   const linked = new Map<FoundDefinition, EtcdProcess>();
@@ -90,8 +90,8 @@ async function linkProcesses(
 function isSameMember(a: Launch, b: Launch): boolean {
   if (a.name === undefined || a.name !== b.name) return false;
   const [peers, clients] = (['initial-advertise-peer-urls', 'listen-client-urls'] as const).map((name) => [
-    valueOf(a, name),
-    valueOf(b, name),
+    settingOf(a, name),
+    settingOf(b, name),
   ]);
   const agree = ([first, second]: readonly (string | undefined)[] = []): boolean => !first || !second || first === second;
   return agree(peers) && agree(clients) && (a.name !== 'default' || Boolean(peers?.[0] && peers[1]) || Boolean(clients?.[0] && clients[1]));

@@ -5,7 +5,7 @@
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
-import { valueOf } from '../settings.ts';
+import { settingOf } from '../settings.ts';
 import { assignmentOf, isEtcdBinary, isServer } from './command-line.ts';
 import { exists, isSameFile, listNames } from './files.ts';
 import { directoriesIn, readLaunch } from './launch.ts';
@@ -46,7 +46,7 @@ export async function readEtcdProcesses(processes: readonly HostProcess[], root:
   const own = servers.length === 0 ? [] : await readMounts(join(root, 'proc/self/mountinfo'));
   const found = await Promise.all(servers.map((process) => readProcess(process, own, root)));
   // The temporary etcd of a drill or restore runs on a copy of a member's data. No peer can connect to it.
-  return found.filter(({ launch }) => valueOf(launch, 'listen-peer-urls')?.endsWith(':0') !== true);
+  return found.filter(({ launch }) => settingOf(launch, 'listen-peer-urls')?.endsWith(':0') !== true);
 }
 
 async function readProcess({ pid, argv }: HostProcess, own: readonly Mount[], root: string): Promise<EtcdProcess> {

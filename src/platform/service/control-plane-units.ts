@@ -1,6 +1,6 @@
 /** Stops and starts a Kubernetes control plane that runs as systemd units. */
 import { wait } from '../../util/waiting.ts';
-import { runCommand } from './run-command.ts';
+import { runHostCommand } from './run-command.ts';
 import { CONTROL_PLANE_GRACE_MS } from './static-pods.ts';
 import { isUnitStarted, readProperties, unitService } from './systemd.ts';
 
@@ -16,14 +16,14 @@ export async function isMeantToRun(unit: string, signal: AbortSignal): Promise<b
 /** The units stay stopped across a reboot, like static pods whose manifests were moved. */
 export async function stopUnits(units: readonly string[], signal: AbortSignal): Promise<void> {
   for (const unit of units) await unitService(unit).hold!(signal);
-  await runCommand('systemctl', ['stop', '--no-block', ...units], signal);
+  await runHostCommand('systemctl', ['stop', '--no-block', ...units], signal);
   const deadlineMs = performance.now() + CONTROL_PLANE_GRACE_MS;
   for (const unit of units) {
     while (performance.now() < deadlineMs && (await isUnitStarted(unit, signal))) await wait(POLL_MS, signal);
     // This fails for a unit that has no process left.
-    await runCommand('systemctl', ['kill', '--signal=SIGKILL', unit], signal, [1]);
+    await runHostCommand('systemctl', ['kill', '--signal=SIGKILL', unit], signal, [1]);
   }
-  await runCommand('systemctl', ['stop', ...units], signal);
+  await runHostCommand('systemctl', ['stop', ...units], signal);
 }
 
 export async function startUnits(units: readonly string[], signal: AbortSignal): Promise<void> {

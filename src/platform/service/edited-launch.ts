@@ -1,7 +1,7 @@
 /** Predicts the next start of etcd after a change of its settings, so that it can be checked while etcd still runs. Pure. */
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { Launch } from '../instances/types.ts';
-import { configFileOf, type Setting, valueOf } from '../settings.ts';
+import { configFileOf, type Setting, settingOf } from '../settings.ts';
 import type { SettingChange } from './settings-text.ts';
 
 const URL_FIELDS = new Map<string, readonly [field: keyof Launch, fallback: string]>([
@@ -37,6 +37,6 @@ function tlsFilesWith(launch: Launch, { flag, value }: SettingChange): Record<st
 /** In a container, only the directories of the present TLS files are known to be mounted. */
 function hostPathOf(written: string, launch: Launch): string | undefined {
   for (const [flag, onHost] of Object.entries(launch.tlsFiles ?? {}))
-    if (dirname(valueOf(launch, flag) ?? '') === dirname(written)) return join(dirname(onHost), basename(written));
+    if (dirname(settingOf(launch, flag) ?? '') === dirname(written)) return join(dirname(onHost), basename(written));
   return launch.image === undefined && isAbsolute(written) ? written : undefined;
 }

@@ -5,7 +5,7 @@ import { runBinary } from '../../util/run-binary.ts';
 const COMMAND_TIMEOUT_MS = 120_000;
 
 /** @param codes additional exit codes that count as success */
-export async function runCommand(
+export async function runHostCommand(
   executable: string,
   args: readonly string[],
   signal: AbortSignal,

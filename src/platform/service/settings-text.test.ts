@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { readPodLaunches } from '../instances/pods.ts';
-import { givenSettings, valueOf } from '../settings.ts';
+import { givenSettings, settingOf } from '../settings.ts';
 import { membershipChanges, withConfigValue, withPodFlag } from './settings-text.ts';
 import { planUnitEdits } from './unit-edits.ts';
 
@@ -126,7 +126,7 @@ spec:
     const text = CHANGES.reduce(withPodFlag, pod);
     const [launch] = await readPodLaunches(text, '/');
     expect(launch?.settings.map(({ name }) => name).toSorted()).toEqual(['initial-cluster', 'initial-cluster-state', 'name']);
-    expect(valueOf(launch!, 'initial-cluster')).toBe(ALONE);
+    expect(settingOf(launch!, 'initial-cluster')).toBe(ALONE);
     expect(text).toContain('defaultMode: 0400');
   });
 });

@@ -1,7 +1,7 @@
 /** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAMLMap, type YAMLSeq } from 'yaml';
 import { refused, type WardenError } from '../../errors.ts';
-import { configFileOf, SECTION_PREFIXES, type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { configFileOf, SECTION_PREFIXES, type UsedSettings, settingOf, variableOf } from '../settings.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
 
@@ -19,9 +19,9 @@ export interface FileEdit {
 
 /** etcd treats an empty value like none. */
 export function isApplied(used: Pick<UsedSettings, 'settings'>, { flag, value }: SettingChange): boolean {
-  if (configFileOf(used.settings) === undefined) return (valueOf(used, flag) || undefined) === value;
+  if (configFileOf(used.settings) === undefined) return (settingOf(used, flag) || undefined) === value;
   const { section = '', key = flag } = configKeyOf(flag) ?? {};
-  const written = valueOf(used, `${SECTION_PREFIXES.get(section) ?? ''}${key}`) || undefined;
+  const written = settingOf(used, `${SECTION_PREFIXES.get(section) ?? ''}${key}`) || undefined;
   return written === (value === undefined ? undefined : String(configValueOf(flag, value)));
 }
 
@@ -37,14 +37,14 @@ const BOOTSTRAP_FLAGS = ['force-new-cluster', 'discovery', 'discovery-srv', 'dis
 
 /** With `existing`, a member that loses its data fails to start, instead of serving an empty database. */
 export function membershipChanges(peerUrls: readonly string[], initialCluster: string, used: UsedSettings): SettingChange[] {
-  const advertised = valueOf(used, 'initial-advertise-peer-urls') ?? 'http://localhost:2380';
+  const advertised = settingOf(used, 'initial-advertise-peer-urls') ?? 'http://localhost:2380';
   const isAdvertised = isSameList(advertised, peerUrls.join(','));
-  const isListed = isSameList(valueOf(used, 'initial-cluster') ?? '', initialCluster);
+  const isListed = isSameList(settingOf(used, 'initial-cluster') ?? '', initialCluster);
   return [
     ...(isAdvertised ? [] : [{ flag: 'initial-advertise-peer-urls', value: peerUrls.join(',') }]),
     ...(isListed ? [] : [{ flag: 'initial-cluster', value: initialCluster }]),
     { flag: 'initial-cluster-state', value: 'existing' },
-    ...BOOTSTRAP_FLAGS.filter((flag) => valueOf(used, flag) !== 'false').map((flag) => ({ flag, value: undefined })),
+    ...BOOTSTRAP_FLAGS.filter((flag) => settingOf(used, flag) !== 'false').map((flag) => ({ flag, value: undefined })),
   ].filter((change) => !isApplied(used, change));
 }
 

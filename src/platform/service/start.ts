@@ -8,7 +8,7 @@ import { poll, AGAIN } from '../../util/polling.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
-import { type UsedSettings, valueOf } from '../settings.ts';
+import { type UsedSettings, settingOf } from '../settings.ts';
 import type { EtcdService } from './types.ts';
 
 /** etcd reads its entire database before it serves. */
@@ -77,5 +77,5 @@ export function isServing(url: string, signal: AbortSignal): Promise<boolean> {
 
 /** The advertised URL may lead through a proxy. */
 export function listenPeerUrlOf(used: UsedSettings): string {
-  return /https?:[^,]+/.exec(valueOf(used, 'listen-peer-urls') ?? '')?.[0] ?? 'http://localhost:2380';
+  return /https?:[^,]+/.exec(settingOf(used, 'listen-peer-urls') ?? '')?.[0] ?? 'http://localhost:2380';
 }

@@ -16,12 +16,12 @@ import { listRunningInstances } from '../instances/list.ts';
 import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../instances/pods.ts';
 import { listProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
-import { givenSettings, valueOf } from '../settings.ts';
+import { givenSettings, settingOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
-import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
 import { isErrno } from '../../util/errno.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
-import { runCommand } from './run-command.ts';
+import { runHostCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
@@ -36,9 +36,9 @@ const POLL_MS = 100;
 /** A container without a process has ended if its log has been quiet for this long. An empty log precedes the process. */
 const EXITED_AFTER_MS = { logged: 2_000, empty: 20_000 };
 
-/** @param pod here and below, as for {@link manifestOf} */
+/** @param pod here and below, as for {@link manifestPathOf} */
 export async function locateManifest(pod: string): Promise<string | undefined> {
-  const manifest = manifestOf(pod);
+  const manifest = manifestPathOf(pod);
   const parked = dirname(manifest) === MANIFESTS ? [join(PARKED, basename(manifest))] : [];
   for (const path of [manifest, heldPathOf(pod), ...parked]) if (await exists(path)) return path;
   return undefined;
@@ -46,7 +46,7 @@ export async function locateManifest(pod: string): Promise<string | undefined> {
 
 async function readManifest(pod: string): Promise<{ readonly path: string; readonly text: string }> {
   const path = await locateManifest(pod);
-  if (path === undefined) throw new WardenError('refused', `${manifestOf(pod)} is missing`);
+  if (path === undefined) throw new WardenError('refused', `${manifestPathOf(pod)} is missing`);
   const text = await readFile(path, 'utf8').catch((error: Error) => {
     throw new WardenError('disk-failed', `cannot read ${path}: ${error.message}`, { hint: 'run this command as root', cause: error });
   });
@@ -54,7 +54,7 @@ async function readManifest(pod: string): Promise<{ readonly path: string; reado
 }
 
 async function findMoveObstacle(pod: string): Promise<string | undefined> {
-  const [manifest, held] = [manifestOf(pod), heldPathOf(pod)];
+  const [manifest, held] = [manifestPathOf(pod), heldPathOf(pod)];
   if (!(await exists(manifest))) return undefined;
   if (await exists(held)) return `both ${manifest} and ${held} exist: compare them, and remove the wrong one`;
   for (const directory of [dirname(manifest), dirname(held)]) {
@@ -67,7 +67,7 @@ async function findMoveObstacle(pod: string): Promise<string | undefined> {
 
 async function findKubeletObstacle(signal: AbortSignal): Promise<string | undefined> {
   // A disabled unit exits with 1.
-  const state = await runCommand('systemctl', ['is-enabled', 'kubelet'], signal, [1]).catch(asError);
+  const state = await runHostCommand('systemctl', ['is-enabled', 'kubelet'], signal, [1]).catch(asError);
   signal.throwIfAborted();
   if (state instanceof Error) return `systemctl cannot control the kubelet (${state.message})`;
   return ['', 'masked', 'not-found'].includes(state.trim()) ? 'systemd has no usable kubelet.service' : undefined;
@@ -82,11 +82,11 @@ export async function findPodsObstacle(pods: readonly string[], signal: AbortSig
 /** Whether kubelet.service runs these pods. Any other kubelet is left to notice that a manifest has moved. */
 async function hasKubeletUnit(pods: readonly string[], signal: AbortSignal): Promise<boolean> {
   const directories = [MANIFESTS, await readManifestDirectory('/')];
-  return pods.every((pod) => directories.includes(dirname(manifestOf(pod)))) && (await findKubeletObstacle(signal)) === undefined;
+  return pods.every((pod) => directories.includes(dirname(manifestPathOf(pod)))) && (await findKubeletObstacle(signal)) === undefined;
 }
 
 export async function controlKubelet(verb: 'start' | 'stop' | 'restart', signal: AbortSignal): Promise<void> {
-  await runCommand('systemctl', [verb, 'kubelet'], signal);
+  await runHostCommand('systemctl', [verb, 'kubelet'], signal);
 }
 
 async function moveManifests(pods: readonly string[], pathOf: (pod: string) => string): Promise<void> {
@@ -141,7 +141,7 @@ function sendSignal(pid: number, name: NodeJS.Signals): void {
 }
 
 export async function startPods(pods: readonly string[], signal: AbortSignal): Promise<void> {
-  await moveManifests(pods, manifestOf);
+  await moveManifests(pods, manifestPathOf);
   if (await hasKubeletUnit(pods, signal)) await controlKubelet('start', signal);
 }
 
@@ -163,7 +163,7 @@ export async function listLeftovers(pods: readonly string[], signal: AbortSignal
 export async function stopControlPlane(pods: readonly string[], signal: AbortSignal): Promise<void> {
   const identify = (pod: string, argv: readonly string[]): string | undefined =>
     basename(argv[0] ?? '') === pod
-      ? `${pod} ${valueOf({ settings: givenSettings(argv, []) }, IDENTIFYING_FLAGS[pod as (typeof CONTROL_PLANE)[number]])}`
+      ? `${pod} ${settingOf({ settings: givenSettings(argv, []) }, IDENTIFYING_FLAGS[pod as (typeof CONTROL_PLANE)[number]])}`
       : undefined;
   const wanted = new Set<string>();
   for (const pod of pods) {
@@ -181,7 +181,7 @@ export async function stopControlPlane(pods: readonly string[], signal: AbortSig
 
 /** @param dataDir identifies the process; defaults to that of the manifest */
 export function staticPodService(unit: string, dataDir?: string): EtcdService {
-  const [manifest, held] = [manifestOf(unit), heldPathOf(unit)];
+  const [manifest, held] = [manifestPathOf(unit), heldPathOf(unit)];
   async function launchIn(text: string): Promise<Launch> {
     const [launch, another] = await readPodLaunches(text, '/');
     if (launch !== undefined && another === undefined) return launch;

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { valueOf } from '../settings.ts';
+import { settingOf } from '../settings.ts';
 import { applyEdits } from './edits.ts';
 import { unitService } from './systemd.ts';
 import type { EtcdService } from './types.ts';
@@ -22,7 +22,7 @@ afterEach(() => {
 async function configOf(service: EtcdService): Promise<object> {
   const launch = await service.readLaunch(signal);
   const [name, initialCluster, initialClusterState] = ['name', 'initial-cluster', 'initial-cluster-state'].map((flag) =>
-    valueOf(launch, flag),
+    settingOf(launch, flag),
   );
   return { name, dataDir: launch.dataDir, initialCluster, initialClusterState };
 }

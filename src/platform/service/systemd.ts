@@ -9,7 +9,7 @@ import { configFileOf } from '../settings.ts';
 import { createDirectories } from '../start/create-directories.ts';
 import { readEtcdVersion } from '../start/facts.ts';
 import { versionOfImage } from '../start/version.ts';
-import { runCommand } from './run-command.ts';
+import { runHostCommand } from './run-command.ts';
 import type { EtcdService } from './types.ts';
 import { planUnitEdits } from './unit-edits.ts';
 
@@ -27,13 +27,13 @@ function fullNameOf(name: string): string {
 
 /** A property that systemd does not report is missing. */
 export async function readProperties(name: string, properties: readonly string[], signal: AbortSignal): Promise<Record<string, string>> {
-  const shown = await runCommand('systemctl', ['show', fullNameOf(name), '--no-pager', `--property=${properties.join(',')}`], signal);
+  const shown = await runHostCommand('systemctl', ['show', fullNameOf(name), '--no-pager', `--property=${properties.join(',')}`], signal);
   return Object.fromEntries(Array.from(shown.matchAll(/^(\w+)=(.*)$/gm), ([, key, value]) => [key!, value!]));
 }
 
 export async function isUnitStarted(unit: string, signal: AbortSignal): Promise<boolean> {
   // `is-active` exits with code 3 for an inactive unit and 4 for an unknown unit, and always prints the state.
-  const state = await runCommand('systemctl', ['is-active', unit], signal, [1, 3, 4]);
+  const state = await runHostCommand('systemctl', ['is-active', unit], signal, [1, 3, 4]);
   return !['inactive', 'failed', 'unknown'].includes(state.trim());
 }
 
@@ -50,7 +50,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
     isRoot() && Boolean((await readProperties(unit, ['FragmentPath'], signal))['FragmentPath']);
 
   async function reload(signal: AbortSignal): Promise<void> {
-    if (await isChangeable(signal)) await runCommand('systemctl', ['daemon-reload'], signal);
+    if (await isChangeable(signal)) await runHostCommand('systemctl', ['daemon-reload'], signal);
   }
 
   async function hold(signal: AbortSignal): Promise<void> {
@@ -79,7 +79,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
       if (isRoot()) return undefined;
       // polkit rules may allow other users to stop units. Without polkit, only root can.
       const pkcheckArgs = ['--action-id', 'org.freedesktop.systemd1.manage-units', '--process', String(process.pid)];
-      const allowed = await runCommand('pkcheck', pkcheckArgs, signal).catch(() => undefined);
+      const allowed = await runHostCommand('pkcheck', pkcheckArgs, signal).catch(() => undefined);
       signal.throwIfAborted();
       return allowed === undefined ? `this user is not permitted to stop ${unit}` : undefined;
     },
@@ -107,16 +107,16 @@ export function unitService(name: string, environmentFile?: string): EtcdService
     async stop(signal, { isBrief } = { isBrief: false }) {
       if (!isBrief) await hold(signal);
       for (const each of await listDependents(unit, signal)) dependents.add(each);
-      await runCommand('systemctl', ['stop', unit], signal);
+      await runHostCommand('systemctl', ['stop', unit], signal);
     },
     async start(signal) {
       await release(signal);
       // systemd would first sit out RestartSec=.
-      if (isAwaitingRestart(await readProperties(unit, ['SubState'], signal))) await runCommand('systemctl', ['stop', unit], signal);
+      if (isAwaitingRestart(await readProperties(unit, ['SubState'], signal))) await runHostCommand('systemctl', ['stop', unit], signal);
       // This also resets NRestarts.
-      await runCommand('systemctl', ['reset-failed', unit], signal, [1, 5]);
+      await runHostCommand('systemctl', ['reset-failed', unit], signal, [1, 5]);
       // Do not wait: etcd notifies systemd that it is ready only after it has joined.
-      await runCommand('systemctl', ['start', '--no-block', unit, ...dependents], signal);
+      await runHostCommand('systemctl', ['start', '--no-block', unit, ...dependents], signal);
     },
     async findExit(_, signal) {
       const shown = await readProperties(unit, ['SubState', 'NRestarts', 'Job', 'Result', 'ExecMainStatus'], signal);
@@ -133,7 +133,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
 /** Returns the last lines. With both `--since` and `--lines`, an older journalctl, such as that of RHEL 8, would return the first. */
 async function readJournal(unit: string, sinceMs: number | undefined, signal: AbortSignal): Promise<string[]> {
   const read = (...range: string[]): Promise<string | undefined> =>
-    runCommand('journalctl', ['--unit', unit, '--no-pager', '--all', '--output', 'cat', ...range], signal).catch(() => undefined);
+    runHostCommand('journalctl', ['--unit', unit, '--no-pager', '--all', '--output', 'cat', ...range], signal).catch(() => undefined);
   const recent = sinceMs === undefined ? undefined : await read('--since', `@${sinceMs / 1000}`);
   // If that was too much to read, the last lines are all recent.
   const text = recent ?? (await read('--lines', String(LOG_LINES))) ?? '';

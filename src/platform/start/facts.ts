@@ -8,7 +8,7 @@ import { unknownIn } from '../statefulset/unknown-values.ts';
 import { readListenerFacts } from './listeners.ts';
 import { readDirectoryFacts } from './storage.ts';
 import { readTlsFileFacts } from './tls-files.ts';
-import { isDenied, runTool } from './tools.ts';
+import { isDeniedToUser, runTool } from './tools.ts';
 import type { Account, BinaryFacts, DirectoryFacts, StartFacts, StartSubject } from './types.ts';
 import { readUnitFacts } from './unit.ts';
 
@@ -57,7 +57,7 @@ async function probeBinary(launch: Launch, account: Account | undefined, signal:
   if (await isMissing(path)) return { path, version: undefined, error: 'ENOENT', unknownFlag: undefined };
   const flags = settings.flatMap(({ name, value, source }) => (source === 'flag' ? `--${name}=${value}` : []));
   const { code, stdout, stderr } = await runTool([path, '--version', ...flags], signal, account);
-  const isUnusable = await isDenied(account, '-x', path, signal);
+  const isUnusable = await isDeniedToUser(account, '-x', path, signal);
   return {
     path,
     version: /^etcd Version: (\S+)/m.exec(stdout)?.[1],

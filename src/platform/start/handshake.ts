@@ -10,7 +10,7 @@ import { ALLOW_PARTIAL_CHAIN } from '../../util/net/ca-certificates.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
-import { isSet, valueOf } from '../settings.ts';
+import { isSet, settingOf } from '../settings.ts';
 import { orUndefined } from '../../util/fallback.ts';
 
 type Tls = NonNullable<ClusterAccess['tls']>;
@@ -37,7 +37,7 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   };
   const { 'cert-file': certFile, 'trusted-ca-file': caFile } = launch.tlsFiles ?? {};
   const clientHint = `set --cert and --key (tls.certFile, tls.keyFile) to a valid client certificate${caFile === undefined ? '' : ` that is signed by ${caFile}`}`;
-  const needsCertificate = Boolean(valueOf(launch, 'trusted-ca-file')) || isSet(launch, 'client-cert-auth');
+  const needsCertificate = Boolean(settingOf(launch, 'trusted-ca-file')) || isSet(launch, 'client-cert-auth');
   if (needsCertificate && tls.certFile === undefined) fail('etcd requires a client certificate, and none was given', clientHint);
   const server = await createStandIn(launch);
   if (server === undefined) return;

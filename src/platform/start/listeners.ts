@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { type Endpoint, tryParseEndpoint } from '../../config/formats/endpoint.ts';
 import { isSameFile, listNames } from '../instances/files.ts';
 import { type HostProcess, listProcesses, readEtcdProcesses } from '../instances/processes.ts';
-import { valueOf } from '../settings.ts';
+import { settingOf } from '../settings.ts';
 import type { ListenerFacts, StartSubject } from './types.ts';
 
 /** Each with etcd's default. */
@@ -21,7 +21,7 @@ const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 export async function readListenerFacts(subject: StartSubject, signal: AbortSignal): Promise<ListenerFacts[]> {
   const { next, platform } = subject;
   const wanted = Object.entries(LISTEN_FLAGS).flatMap(([flag, fallback]) =>
-    (valueOf(next, flag) || (next.complete ? fallback : '')).split(',').flatMap((url) => {
+    (settingOf(next, flag) || (next.complete ? fallback : '')).split(',').flatMap((url) => {
       const endpoint = tryParseEndpoint(url, false);
       return 'url' in endpoint ? [{ flag, endpoint }] : [];
     }),

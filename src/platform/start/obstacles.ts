@@ -4,7 +4,7 @@ import { isWithin } from '../../util/mounts.ts';
 import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
-import { configFileOf, isSet, type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { configFileOf, isSet, type UsedSettings, settingOf, variableOf } from '../settings.ts';
 import type { DirectoryFacts, NewData, StartFacts, StartObstacle, StartObstacleCode, TlsFileFacts } from './types.ts';
 
 /** The directories and files of a new member, with room for its first snapshots. */
@@ -14,7 +14,7 @@ type Found = StartObstacle | false | undefined;
 
 /** etcd ignores the files of a port without TLS. */
 export function usesTls(launch: UsedSettings, side: 'client' | 'peer'): boolean {
-  return valueOf(launch, `listen-${side}-urls`)?.includes('https:') === true;
+  return settingOf(launch, `listen-${side}-urls`)?.includes('https:') === true;
 }
 
 function obstacle(code: StartObstacleCode, message: string, hint: string, blocks: StartObstacle['blocks'] = 'start'): StartObstacle {
@@ -103,7 +103,7 @@ function settingObstacles({ label, next, binary, service }: StartFacts): Found[]
   const hasFile = configFileOf(next.settings) !== undefined;
   const isFlag = (flag: string): boolean => next.settings.some(({ name, source }) => name === flag && source === 'flag');
   const twice = hasFile ? undefined : next.settings.find(({ name, source }) => source === 'variable' && isFlag(name))?.name;
-  const lacks = (flag: string): boolean => next.complete && !valueOf(next, flag);
+  const lacks = (flag: string): boolean => next.complete && !settingOf(next, flag);
   const lacksCertificate = (prefix: string): boolean => lacks(`${prefix}cert-file`) && !isSet(next, `${prefix}auto-tls`);
   const missing = [
     !hasFile && !lacks('listen-client-urls') && lacks('advertise-client-urls') && ['listen-client-urls', 'advertise-client-urls'],

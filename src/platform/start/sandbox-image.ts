@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { fetchSandboxImage } from '../cri.ts';
 import { isSameFile } from '../instances/files.ts';
 import { readUnitCommand } from '../instances/units.ts';
-import { givenSettings, valueOf } from '../settings.ts';
+import { givenSettings, settingOf } from '../settings.ts';
 import { runTool } from './tools.ts';
 
 /** @returns undefined if it is unknown */
@@ -16,11 +16,11 @@ async function readContainerdSandbox(socket: string, signal: AbortSignal, root: 
   const argv = await readUnitCommand('containerd.service', root);
   const binary = argv.find((arg) => basename(arg) === 'containerd' && !arg.startsWith('-')) ?? 'containerd';
   const used = { settings: givenSettings(argv, []) };
-  const file = valueOf(used, 'config') ?? valueOf(used, 'c');
+  const file = settingOf(used, 'config') ?? settingOf(used, 'c');
   const { stdout } = await runTool([binary, ...(file === undefined ? [] : ['--config', file]), 'config', 'dump'], signal);
   // The kubelet may use another runtime than this containerd.
   const dumped = Array.from(stdout.matchAll(/^\s*address = ['"](\/.*)['"]$/gm), ([, address = '']) => address);
-  const given = valueOf(used, 'address') ?? valueOf(used, 'a');
+  const given = settingOf(used, 'address') ?? settingOf(used, 'a');
   const isSame = await Promise.all((given === undefined ? dumped : [given]).map((address) => isSameFile('/', address, socket)));
   if (!isSame.includes(true)) return undefined;
   return /^\s*sandbox = ['"](.+)['"]$/m.exec(stdout)?.[1];

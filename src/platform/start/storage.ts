@@ -6,7 +6,7 @@ import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../util/mou
 import { findExisting, resolveLinks } from '../../data-dir/paths.ts';
 import { exists, listNames, readText } from '../instances/files.ts';
 import type { Directories } from '../instances/types.ts';
-import { isDenied, showUnits, startsAtBoot } from './tools.ts';
+import { isDeniedToUser, showUnits, startsAtBoot } from './tools.ts';
 import type { Account, DirectoryFacts } from './types.ts';
 
 interface PlannedMount {
@@ -43,9 +43,9 @@ export async function readDirectoryFacts(
   const [space, writeError, denied, isParentDenied, areDenied, mounts] = await Promise.all([
     statfs(existing.path),
     findWriteObstacle(existing.path),
-    isDenied(account, '-w', `${stats === undefined ? existing.path : path}/.`, signal),
-    (await exists(dirname(path))) && isDenied(account, '-w', `${dirname(path)}/.`, signal),
-    Promise.all(files.map((file) => isDenied(account, '-w', file, signal))),
+    isDeniedToUser(account, '-w', `${stats === undefined ? existing.path : path}/.`, signal),
+    (await exists(dirname(path))) && isDeniedToUser(account, '-w', `${dirname(path)}/.`, signal),
+    Promise.all(files.map((file) => isDeniedToUser(account, '-w', file, signal))),
     readMountFacts([holdsWal ? wal : path, real], hasData, signal),
   ]);
   const firstMissing = ancestorsOf(path)[ancestorsOf((await findExisting(path)).path).length] ?? path;

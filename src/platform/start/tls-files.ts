@@ -5,10 +5,10 @@ import { isForClients } from '../../util/net/client-certificate.ts';
 import { certificatesIn, isIssuedBy, isNamed } from '../instances/certificates.ts';
 import { isMissing, readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
-import { valueOf } from '../settings.ts';
+import { settingOf } from '../settings.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { usesTls } from './obstacles.ts';
-import { isDenied } from './tools.ts';
+import { isDeniedToUser } from './tools.ts';
 import type { Account, TlsFileFacts } from './types.ts';
 
 export async function readTlsFileFacts(launch: Launch, account: Account | undefined, signal: AbortSignal): Promise<TlsFileFacts[]> {
@@ -17,7 +17,9 @@ export async function readTlsFileFacts(launch: Launch, account: Account | undefi
   const found = await Promise.all(
     used.map(async ([flag, path]) => {
       if (await isMissing(path)) return { flag, path, state: 'missing' as const };
-      return (await isDenied(account, '-r', path, signal)) ? { flag, path, state: 'denied' as const } : readTlsFile(flag, path, launch);
+      return (await isDeniedToUser(account, '-r', path, signal))
+        ? { flag, path, state: 'denied' as const }
+        : readTlsFile(flag, path, launch);
     }),
   );
   return found.filter((each) => each !== undefined);
@@ -44,7 +46,7 @@ export async function readTlsFile(flag: string, path: string, launch?: Launch): 
   const faults = {
     name: hosts.length > 0 && !hosts.some((host) => isNamed(certificate, host)),
     issuer: cas.length > 0 && !isIssuedBy(chain, cas),
-    usage: cas.length > 0 && !isForClients(certificate) && !valueOf(launch, 'peer-client-cert-file'),
+    usage: cas.length > 0 && !isForClients(certificate) && !settingOf(launch, 'peer-client-cert-file'),
   };
   return { flag, path, state, validity, peerFault: (['name', 'issuer', 'usage'] as const).find((fault) => faults[fault]) };
 }

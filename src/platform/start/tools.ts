@@ -15,7 +15,7 @@ export async function runTool(argv: readonly string[], signal: AbortSignal, acco
 }
 
 /** Tries the access as that user. Returns false if that cannot be tried. */
-export async function isDenied(
+export async function isDeniedToUser(
   account: Account | undefined,
   mode: '-r' | '-w' | '-x',
   path: string,

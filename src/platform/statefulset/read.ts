@@ -3,7 +3,7 @@ import { basename } from 'node:path/posix';
 import { usageError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap, Container, KubernetesObject, PodSpec, StatefulSet } from '../../kubernetes/objects.ts';
-import { givenSettings, valueOf } from '../settings.ts';
+import { givenSettings, settingOf } from '../settings.ts';
 import { type Variables, variablesOf, withReferences } from './environment.ts';
 import { imageOf } from './image.ts';
 import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
@@ -48,7 +48,7 @@ export interface PodVolumeMount {
 }
 
 /** @throws WardenError `usage` unless exactly one StatefulSet runs etcd */
-export function findEtcd(objects: readonly KubernetesObject[]): EtcdStatefulSet {
+export function findEtcdStatefulSet(objects: readonly KubernetesObject[]): EtcdStatefulSet {
   const sets: StatefulSet[] = objects.filter(({ kind }) => kind === 'StatefulSet');
   const found = sets.flatMap((object) => {
     const container = etcdContainerOf(object);
@@ -103,7 +103,7 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   return {
     name,
     ordinal,
-    setting: (flag) => valueOf({ settings }, flag),
+    setting: (flag) => settingOf({ settings }, flag),
     mounts: mountsOf(found, name, variables),
   };
 }

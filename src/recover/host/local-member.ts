@@ -15,7 +15,7 @@ import { describeInstance } from '../../platform/instances/list.ts';
 import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { isMeantToRun } from '../../platform/service/control-plane-units.ts';
-import { isSet, valueOf } from '../../platform/settings.ts';
+import { isSet, settingOf } from '../../platform/settings.ts';
 import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
@@ -143,7 +143,7 @@ export async function readLocalMember(
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
   const manifests = await Promise.all(CONTROL_PLANE.map(locateManifest));
   // An API server may list only the other members.
-  const peers = valueOf(next, 'initial-cluster')?.match(/https?:[^,]+/g) ?? [];
+  const peers = settingOf(next, 'initial-cluster')?.match(/https?:[^,]+/g) ?? [];
   // A member with data ignores that setting, so it can be invalid.
   const memberUrls = peers.filter((url) => 'url' in tryParseEndpoint(url, false)).map((url) => withHostOf(url, localUrl));
   const urls = [...next.clientUrls, ...memberUrls.filter((url) => !isLoopback(parseEndpoint(url, false)))];

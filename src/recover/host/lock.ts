@@ -9,7 +9,7 @@ import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { isListening, JOURNAL_DIRECTORY } from '../../platform/recovery-journal.ts';
+import { isSocketListening, JOURNAL_DIRECTORY } from '../../platform/recovery-journal.ts';
 import { isErrno } from '../../util/errno.ts';
 import type { LocalMember } from './types.ts';
 
@@ -71,7 +71,7 @@ async function moveIntoPlace(candidate: string, lock: string): Promise<void> {
 
 /** Links the socket next to the journal. `doctor` looks for a running recovery there, and earlier releases lock that path. */
 async function announceHolder(socket: string, path: string): Promise<void> {
-  if (await isListening(path)) throw lockedError();
+  if (await isSocketListening(path)) throw lockedError();
   await rm(path, { force: true });
   await symlink(socket, path);
 }

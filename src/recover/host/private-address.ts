@@ -4,7 +4,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { writeEdit } from '../../data-dir/files.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { settingOf } from '../../platform/settings.ts';
 import { accessAt, type MemberAccess, type RecoverContext } from '../context.ts';
 import { type Journal, saveJournal } from '../journal.ts';
 import { reloadUnits, serviceOf } from './service.ts';
@@ -20,14 +20,14 @@ export async function readPrivateChanges(member: LocalMember, signal: AbortSigna
   const launch = await serviceOf(member).readLaunch(signal);
   const local = parseEndpoint(member.localUrl, false);
   const host = local.host === '::1' ? local.host : '127.0.0.1';
-  const flags = LISTEN_FLAGS.filter((flag, index) => index === 0 || Boolean(valueOf(launch, flag)));
+  const flags = LISTEN_FLAGS.filter((flag, index) => index === 0 || Boolean(settingOf(launch, flag)));
   const servers = flags.map(() => createServer().listen(0, host));
   await Promise.all(servers.map((server) => once(server, 'listening')));
   const ports = servers.map((server) => (server.address() as AddressInfo).port);
   await Promise.all(servers.map((server) => once(server.close(), 'close')));
   const base = `${local.secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}`;
   // With listen-client-urls, etcd no longer has a default for the advertised URLs.
-  const advertised = valueOf(launch, 'advertise-client-urls')
+  const advertised = settingOf(launch, 'advertise-client-urls')
     ? []
     : [{ flag: 'advertise-client-urls', value: launch.clientUrls.join(',') }];
   return [...flags.map((flag, index) => ({ flag, value: `${base}:${ports[index]}` })), ...advertised];

@@ -3,7 +3,7 @@ import { WardenError } from '../../errors.ts';
 import type { LocalService } from '../../member/replace/local/service-manager.ts';
 import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
-import { runCommand } from '../../platform/service/run-command.ts';
+import { runHostCommand } from '../../platform/service/run-command.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';
 import { listenPeerUrlOf, startWatched, waitUntilServing } from '../../platform/service/start.ts';
 import { findPodsObstacle, startPods, staticPodService, stopControlPlane } from '../../platform/service/static-pods.ts';
@@ -80,7 +80,7 @@ export async function stopClients({ pods, units = [] }: LocalMember, signal: Abo
 export async function startClients({ pods, units = [], dependents }: LocalMember, signal: AbortSignal): Promise<void> {
   await startUnits(units, signal);
   if (pods.length > 0) await startPods(pods, signal);
-  if (dependents.length > 0) await runCommand('systemctl', ['start', '--no-block', ...dependents], signal);
+  if (dependents.length > 0) await runHostCommand('systemctl', ['start', '--no-block', ...dependents], signal);
 }
 
 /** Lets a member replacement stop, configure and start the member. */

@@ -2,7 +2,7 @@
 import { BlockList, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { refused } from '../../errors.ts';
-import { manifestOf } from '../../platform/static-pods.ts';
+import { manifestPathOf } from '../../platform/static-pods.ts';
 import { DEFAULT_PORT } from './api-server.ts';
 import { endpointUrlOf, hostOf } from './client.ts';
 import { describeApiServer, type FileSet, generatedText, textIn } from './file-sets.ts';
@@ -38,7 +38,7 @@ export async function describeOldNetwork(oldHost: FileSet, sources: EndpointSour
   const { flags } = await describeApiServer(oldHost);
   const securePort = flags.get('secure-port');
   const endpoint = oldEndpointOf(sources, portOf(securePort));
-  const candidates = await listenAddressesOf(textIn(oldHost, manifestOf('etcd')) ?? '');
+  const candidates = await listenAddressesOf(textIn(oldHost, manifestPathOf('etcd')) ?? '');
   const advertised = flags.get('advertise-address');
   if (advertised !== undefined) candidates.push(advertised);
   if (endpoint.kind === 'direct') candidates.push(hostOf(endpoint.url));
@@ -89,7 +89,7 @@ export function chooseAddress(given: string | undefined, old: readonly string[])
 
 /** Returns the address that kubeadm has chosen. `extraArgs` can override the flag, but not this annotation. */
 export function advertisedIn(generated: FileSet): string {
-  const manifest = generatedText(generated, manifestOf('kube-apiserver'));
+  const manifest = generatedText(generated, manifestPathOf('kube-apiserver'));
   const endpoint = /advertise-address\.endpoint: ['"]?([^\s'"]+)/.exec(manifest)?.[1];
   if (endpoint === undefined) throw new TypeError('kubeadm has not annotated the API server with its address');
   return hostOf(`https://${endpoint}`);

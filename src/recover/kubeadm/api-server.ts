@@ -8,7 +8,7 @@ import { readComponentCommand } from '../../platform/instances/api-server.ts';
 import { commandOf, parsePod, readManifestFiles } from '../../platform/instances/pods.ts';
 import { isServing } from '../../platform/service/start.ts';
 import { unitService } from '../../platform/service/systemd.ts';
-import { givenSettings, parseYaml, valueOf } from '../../platform/settings.ts';
+import { givenSettings, parseYaml, settingOf } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import {
@@ -70,7 +70,7 @@ export async function readApiServerManifest(root = '/'): Promise<ApiServerManife
 }
 
 function describeApiServer(argv: readonly string[]): ApiServerManifest {
-  const flag = (name: string): string => valueOf({ settings: givenSettings(argv, []) }, name) ?? '';
+  const flag = (name: string): string => settingOf({ settings: givenSettings(argv, []) }, name) ?? '';
   const port = Number(flag('secure-port')) || DEFAULT_PORT;
   const bound = flag('bind-address');
   const [address, local] = [flag('advertise-address'), ['', '0.0.0.0', '::'].includes(bound) ? '127.0.0.1' : bound];

@@ -3,7 +3,7 @@ import type { Bolt } from '../../boltdb/bolt.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import type { EncryptionConfiguration } from '../../kubernetes/encryption/configuration.ts';
-import { decrypt, prefixOf } from '../../kubernetes/encryption/decrypt.ts';
+import { decrypt, ciphertextPrefixOf } from '../../kubernetes/encryption/decrypt.ts';
 import { KeyTrial } from '../../kubernetes/encryption/key-trial.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap } from '../../kubernetes/objects.ts';
@@ -54,7 +54,7 @@ export function dataReaderOf(db: Bolt, scratch: Scratch, signal: AbortSignal): D
 function plainOf(key: Buffer, value: Buffer, encryption: EncryptionConfiguration | undefined): Buffer {
   for (const provider of [...(encryption?.values() ?? [])].flat()) {
     if (!('key' in provider)) continue;
-    const prefix = Buffer.from(prefixOf(provider));
+    const prefix = Buffer.from(ciphertextPrefixOf(provider));
     const plain = startsWith(value, prefix) ? decrypt(provider, key, value.subarray(prefix.length)) : undefined;
     if (plain !== undefined) return plain;
   }

@@ -9,7 +9,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { listNames, MAX_FILE_BYTES } from '../../platform/instances/files.ts';
 import { readManifestFiles } from '../../platform/instances/pods.ts';
-import { manifestOf, MANIFESTS } from '../../platform/static-pods.ts';
+import { manifestPathOf, MANIFESTS } from '../../platform/static-pods.ts';
 import type { Store } from '../../store/types.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import { describePod } from './manifests.ts';
@@ -109,5 +109,5 @@ export function generatedText(generated: FileSet, path: string): string {
 
 /** The description is empty if the set lacks that manifest. */
 export function describeApiServer(set: FileSet): ReturnType<typeof describePod> {
-  return describePod(textIn(set, manifestOf('kube-apiserver')) ?? '');
+  return describePod(textIn(set, manifestPathOf('kube-apiserver')) ?? '');
 }

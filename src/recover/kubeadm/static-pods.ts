@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { isWithin } from '../../util/mounts.ts';
 import { refused } from '../../errors.ts';
 import { exists } from '../../platform/instances/files.ts';
-import { manifestOf, MANIFESTS } from '../../platform/static-pods.ts';
+import { manifestPathOf, MANIFESTS } from '../../platform/static-pods.ts';
 import type { ClusterData, DataReader } from './cluster-data.ts';
 import {
   describeApiServer,
@@ -43,14 +43,14 @@ export async function planStaticPods(
   const usesOldManifests = await hasSameRelease(old.host, generated);
   const manifests = {} as Manifests;
   for (const pod of PODS) {
-    const path = manifestOf(pod);
+    const path = manifestPathOf(pod);
     const oldText = usesOldManifests ? textIn(old.host, path) : undefined;
     manifests[pod] = withAddress(oldText ?? generatedText(generated, path), old.addresses, address);
   }
   manifests.etcd = await asOnlyMember(manifests.etcd, name);
 
   const files = new Map(generated.files);
-  for (const path of [KUBELET_KUBECONFIG, ...PODS.map(manifestOf)]) files.delete(path);
+  for (const path of [KUBELET_KUBECONFIG, ...PODS.map(manifestPathOf)]) files.delete(path);
 
   // Put the encryption configuration where the API server expects it, or add the flag.
   if (encryption !== undefined) {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type DataPaths, hasData } from '../../data-dir/data-dir.ts';
-import { holdVolume, isHeld, releaseVolume } from './hold.ts';
+import { holdVolume, isVolumeHeld, releaseVolume } from './hold.ts';
 
 const HOLDS = {
   async 'this release'(paths: DataPaths) {
@@ -23,7 +23,7 @@ test.each(Object.entries(HOLDS))(
     const files = () => readdirSync(paths.dataDir, { recursive: true, encoding: 'utf8' }).toSorted();
     mkdirSync(paths.dataDir);
     await hold(paths);
-    expect([await isHeld(paths), await hasData(paths.dataDir)]).toEqual([true, false]);
+    expect([await isVolumeHeld(paths), await hasData(paths.dataDir)]).toEqual([true, false]);
     await releaseVolume(paths);
     expect(files()).toEqual([]);
     await hold(paths);

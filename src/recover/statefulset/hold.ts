@@ -14,7 +14,7 @@ import { stampOf } from '../../data-dir/moved-away.ts';
 import { Renames } from '../../data-dir/renames.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 
-export async function isHeld(paths: DataPaths): Promise<boolean> {
+export async function isVolumeHeld(paths: DataPaths): Promise<boolean> {
   return (await isHoldLink(databaseOf(paths))) || isHeldByEarlierRelease(paths);
 }
 
@@ -32,7 +32,7 @@ export async function holdVolume(paths: DataPaths, now: Date): Promise<string> {
   const member = join(dataDir, 'member');
   let movedTo: string | undefined;
   // An etcd that starts between these calls creates the directory again.
-  while (!(await isHeld(paths))) {
+  while (!(await isVolumeHeld(paths))) {
     const hasFiles = (await readdir(dataDir).catch(() => [])).length > 0;
     // Bitnami's scripts keep the old member ID in the data directory, and delete all of it if that member was removed.
     const old = hasFiles && (await canRename(dataDir)) ? dataDir : member;
@@ -61,7 +61,7 @@ async function placeLink(paths: DataPaths): Promise<void> {
 
 /** @param writeWal writes the WAL with which etcd starts next into a directory */
 export async function releaseVolume(paths: DataPaths, writeWal?: (directory: string) => Promise<void>): Promise<void> {
-  if (!(await isHeld(paths))) return;
+  if (!(await isVolumeHeld(paths))) return;
   const member = join(paths.dataDir, 'member');
   // No etcd has ever run on this directory.
   if (writeWal === undefined) return rm(member, { recursive: true });

@@ -125,7 +125,7 @@ export function claimsOf({ object }: EtcdStatefulSet, { mounts, pod }: PodMember
   });
 }
 
-export async function createClaims(kubectl: Kubectl, set: EtcdStatefulSet, member: PodMember, signal: AbortSignal): Promise<void> {
+export async function createPvcs(kubectl: Kubectl, set: EtcdStatefulSet, member: PodMember, signal: AbortSignal): Promise<void> {
   for (const input of claimsOf(set, member)) {
     const exists = async (): Promise<boolean> => (await kubectl.get([`pvc/${nameOf(input)}`], signal)).length > 0;
     if (await exists()) continue;

@@ -8,7 +8,7 @@ import { needsNewPvc } from '../decide/pods/volumes.ts';
 import type { AbandonedData } from './export.ts';
 import { examinedOf, openHelper, readVerdictInput } from './plan.ts';
 import { conditionOf, type ExaminedPod, type PodState, readPodStates } from './pod-state.ts';
-import { createClaims, recreatePod, releaseClaims, retainVolumes, waitUntil } from './pods.ts';
+import { createPvcs, recreatePod, releaseClaims, retainVolumes, waitUntil } from './pods.ts';
 import type { Session } from './session.ts';
 import { whileStarting } from './start-watch.ts';
 
@@ -82,7 +82,7 @@ async function renewPvc({ kubectl, set, helpers, signal, progress }: Session, po
   const isLost = pod.volume.kind === 'unknown';
   const retained = isLost ? await retainVolumes(kubectl, pod.claims, signal) : [];
   if (isLost) await releaseClaims(kubectl, pod, signal);
-  await createClaims(kubectl, set, pod.member, signal);
+  await createPvcs(kubectl, set, pod.member, signal);
   return retained;
 }
 

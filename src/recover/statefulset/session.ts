@@ -4,7 +4,7 @@ import { asError, refused } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { type EtcdStatefulSet, findEtcd } from '../../platform/statefulset/read.ts';
+import { type EtcdStatefulSet, findEtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import { fetchNeighbors, fetchWorkload } from '../../platform/statefulset/workload.ts';
 import type { PodMember, WardenContainer } from '../../restore/plan/statefulset/types.ts';
 import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
@@ -119,7 +119,7 @@ async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal):
       `the StatefulSet ${name} belongs to the ${textOf(owner.kind)} ${textOf(owner.name)}, whose operator would undo every step`,
       `use the recovery of that operator. It can take a backup as a file: \`${command('etcd-warden', 'export', 'latest', 'snapshot.db')}\``,
     );
-  const { container } = findEtcd([object]);
+  const { container } = findEtcdStatefulSet([object]);
   const references = [
     ...listOf(container.envFrom).map((each) => each?.configMapRef?.name),
     ...listOf(container.env).map((each) => each?.valueFrom?.configMapKeyRef?.name),
@@ -128,5 +128,5 @@ async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal):
     [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`),
     signal,
   );
-  return { set: findEtcd([object, ...configMaps]), objects };
+  return { set: findEtcdStatefulSet([object, ...configMaps]), objects };
 }

@@ -18,7 +18,7 @@ import type { Helper } from './helpers.ts';
 import { builtOf, type PodJournal } from './journal.ts';
 import { podNamed } from './plan.ts';
 import type { ExaminedPod } from './pod-state.ts';
-import { createClaims, listPods, releaseClaims, requireScaledDown, retainVolumes, scale, stopPods } from './pods.ts';
+import { createPvcs, listPods, releaseClaims, requireScaledDown, retainVolumes, scale, stopPods } from './pods.ts';
 import type { Session } from './session.ts';
 import { whileStarting } from './start-watch.ts';
 
@@ -134,7 +134,7 @@ async function replacePvcs(journal: PodJournal, { kubectl, set, pods, helpers, s
   await helpers.close(renewed, signal, '--wait=false');
   for (const pod of renewed) {
     if (pod.volume.kind === 'unknown') await releaseClaims(kubectl, pod, signal);
-    await createClaims(kubectl, set, pod.member, signal);
+    await createPvcs(kubectl, set, pod.member, signal);
   }
   return [`created ${pvcsOf(renewed)}`];
 }
@@ -255,7 +255,7 @@ async function putVolumeBack(pod: ExaminedPod, journal: PodJournal, run: PodRun)
   const { name, claim, member, volume } = pod;
   if (volume.kind === 'unknown')
     return { warning: `${claim} was NOT PUT BACK, because it cannot be read. Keep its node off until \`recover\` has replaced ${name}` };
-  if (volume.kind === 'absent') await createClaims(kubectl, set, member, signal);
+  if (volume.kind === 'absent') await createPvcs(kubectl, set, member, signal);
   const helper = await openVolume(run, pod);
   const before = await readBefore(journal, run, helper);
   const { stamp, successor } = journal;

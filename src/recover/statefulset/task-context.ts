@@ -8,7 +8,7 @@ import type { RecoverContext } from '../context.ts';
 import type { RebuildDecision } from '../decide/types.ts';
 import type { LocalMember } from '../host/types.ts';
 import type { SourceRequest } from '../source.ts';
-import { quotaOf } from '../../member/quota.ts';
+import { configuredQuotaOf } from '../../member/quota.ts';
 import { type Channel, HELPER_DIRECTORY, type TaskRequest } from './protocol.ts';
 import { volumeService } from './volume-service.ts';
 
@@ -36,7 +36,7 @@ export interface TaskContext extends RecoverContext {
 }
 
 export async function readQuota({ member, signal }: TaskContext): Promise<number> {
-  return quotaOf(await member.pod.service.readLaunch(signal));
+  return configuredQuotaOf(await member.pod.service.readLaunch(signal));
 }
 
 /** A raft log is applied by the etcd of the StatefulSet's image. What has to outlast the pod goes to the volume. */

@@ -21,7 +21,7 @@ import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { checkRestored } from '../../restore/check/check.ts';
-import { inspectDataDir } from '../../restore/from-member/inspect.ts';
+import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import { accessAt, withCluster } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
@@ -112,7 +112,7 @@ export const TASKS = {
     const moved = movedBefore.filter((path) => !movedWals.includes(path));
     const before = { hasData: member.hasData, isEmpty, index: disk?.index, clusterId: disk?.clusterId, movedBefore };
     if (disk === undefined) return { volume: { kind: 'empty' }, moved, before };
-    const directory = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+    const directory = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
     const fingerprints = await withRecords(directory?.database, signal, (records, head) =>
       takeFingerprints(records, head, { salt: FINGERPRINT_SALT, signal }),
     );

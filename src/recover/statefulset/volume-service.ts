@@ -10,7 +10,7 @@ import { writeNew } from '../../restore/build/directory/durable.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/wal.ts';
 import { writeAtomically } from '../../store/local/atomic-write.ts';
 import { command } from '../../util/quote.ts';
-import { holdVolume, isHeld, releaseVolume } from './hold.ts';
+import { holdVolume, isVolumeHeld, releaseVolume } from './hold.ts';
 import type { Channel, HelpedMember } from './protocol.ts';
 
 /** Ends the work on the volume. The pod may start on another node, where it cannot mount a volume that the helper has. */
@@ -26,7 +26,7 @@ export function volumeService(member: HelpedMember, access: ClusterAccess, { res
     name: `the pod ${name}`,
     commands: { stop: restart, start: restart, log: command('kubectl', 'logs', name) },
     findObstacle: () => Promise.resolve(undefined),
-    isStarted: async () => !(await isHeld(member)),
+    isStarted: async () => !(await isVolumeHeld(member)),
     readLaunch() {
       const flags = [...settings].map(([flag, value]) => `--${flag}=${value}`);
       return Promise.resolve({ ...unknownLaunch('it is in another pod'), settings: givenSettings(flags, []) });
@@ -40,7 +40,7 @@ export function volumeService(member: HelpedMember, access: ClusterAccess, { res
       await restartPod();
     },
     async start(signal) {
-      if (!(await isHeld(member))) throw new VolumeReady();
+      if (!(await isVolumeHeld(member))) throw new VolumeReady();
       const { clusterId, members } = await probeCluster(access, { signal });
       const added = members.find((each) => !each.started && each.peerUrls.some((url) => peerUrls.includes(url)));
       // A member that has voted once must never start again without its log.

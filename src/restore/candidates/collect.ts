@@ -10,7 +10,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { newerSchema } from '../../mvcc/schema.ts';
-import { type DataDirectory, lastPoint, inspectDataDir } from '../from-member/inspect.ts';
+import { type DataDirectory, lastPoint, inspectMemberData } from '../from-member/inspect.ts';
 import { newerRestorePoints } from '../preview/newer-restore-points.ts';
 import { PLACEHOLDER } from '../build/targets.ts';
 import { isBeforeFirstElection } from './rank.ts';
@@ -79,7 +79,7 @@ export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Prom
   const { dataDir, walDir } = disk;
   const common = { kind: 'disk', place: dataDir, disk } as const;
   try {
-    const found = await inspectDataDir(dataDir, walDir, signal);
+    const found = await inspectMemberData(dataDir, walDir, signal);
     const usedBy = await findProcessUsing([dataDir, ...(walDir === undefined ? [] : [walDir])], signal);
     const facts = factsOf(found);
     const isUnused = found.log !== undefined && isBeforeFirstElection(facts);

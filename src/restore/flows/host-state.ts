@@ -1,7 +1,7 @@
 /** Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped. */
 import { exists } from '../../data-dir/files.ts';
 import { setupFor } from '../../platform/platform.ts';
-import { CONTROL_PLANE, heldPathOf, manifestOf } from '../../platform/static-pods.ts';
+import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static-pods.ts';
 import type { HostState } from '../plan/types.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 
@@ -24,6 +24,6 @@ export async function readHostState({ request, platform, everyTarget, summary }:
 }
 
 async function findManifest(pod: string): Promise<ManifestLocation> {
-  if (await exists(manifestOf(pod))) return 'in-place';
+  if (await exists(manifestPathOf(pod))) return 'in-place';
   return (await exists(heldPathOf(pod))) ? 'held' : 'missing';
 }

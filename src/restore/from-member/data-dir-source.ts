@@ -20,7 +20,15 @@ import type { RestoreSource } from '../build/types.ts';
 import { auditDatabase } from './audit.ts';
 import { type EtcdSearch, findBinarySupply, findLogEtcd, type SuppliedEtcd } from './binary-supply.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
-import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
+import {
+  type DataDirectory,
+  lastPoint,
+  inspectMemberData,
+  inspectRaftLog,
+  ownerText,
+  UnusableDatabase,
+  walDirectoryIn,
+} from './inspect.ts';
 import { SAVED_DATA, type Survivor } from './survivor.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
@@ -145,7 +153,7 @@ function inUseError(path: string, usedBy: UsingProcess): WardenError {
 }
 
 async function checkOwnData(options: DataDirOptions, usedBy: UsingProcess | undefined, context: SourceContext): Promise<CheckedData> {
-  const inspected = await inspectDataDir(options.path, options.walDir, context.signal);
+  const inspected = await inspectMemberData(options.path, options.walDir, context.signal);
   const directory = requireLog(inspected);
   // Skip the scan while etcd is running, because it reuses the pages that a long read has yet to reach.
   const scansNow = usedBy === undefined || options.scanFirst === true;

@@ -48,7 +48,7 @@ const FIRST_DATA_INDEX = 3;
  * @throws WardenError `usage` if the path is not a data directory; `bolt-damaged` and others if its database cannot be
  *   read
  */
-export async function inspectDataDir(
+export async function inspectMemberData(
   path: string,
   walDir: string | undefined,
   signal: AbortSignal,

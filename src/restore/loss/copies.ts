@@ -36,8 +36,8 @@ export async function readDiskCopy({ dataDir, walDir }: DataPaths, signal: Abort
   try {
     return await asDataDir(dataDir, async (path) => {
       // `status` compares no disk, and would load these modules in vain.
-      const { inspectDataDir, lastPoint } = await import('../from-member/inspect.ts');
-      const disk = await inspectDataDir(path, walDir, signal);
+      const { inspectMemberData, lastPoint } = await import('../from-member/inspect.ts');
+      const disk = await inspectMemberData(path, walDir, signal);
       if (disk.database === undefined) return unreadableCopy('disk', dataDir, 'it has no database');
       const end = {
         revision: String(disk.summary.head.revision),

@@ -1,6 +1,6 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
-import { CONTROL_PLANE, killPods, manifestOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
@@ -225,7 +225,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
 /** @returns what to do if no known command starts the restored member */
 function manualStartOf(input: PlanInput): string | undefined {
   const { platform, host, targets, unit = 'etcd' } = input;
-  if (host?.isManifestMissing === true) return `put the manifest of etcd at ${manifestOf(unit)}`;
+  if (host?.isManifestMissing === true) return `put the manifest of etcd at ${manifestPathOf(unit)}`;
   if (platform === 'plain' && isInContainer(input)) return 'start its container in your usual way';
   const needsNewVolume = platform === 'docker' && targets.some(({ movedFrom }) => movedFrom !== undefined);
   return needsNewVolume ? 'create the container again in your usual way: `docker start` would keep the old volume' : undefined;

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { isWithin } from '../../util/mounts.ts';
 import { findDataOwner, isRoot, type Owner } from '../../data-dir/owner.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import { isDenied } from '../../platform/start/tools.ts';
+import { isDeniedToUser } from '../../platform/start/tools.ts';
 import { readUnitFacts } from '../../platform/start/unit.ts';
 import type { BuildTarget } from '../build/types.ts';
 
@@ -31,7 +31,7 @@ export async function readUnitNeeds(
   const { name, account, writablePaths = ['/'] } = facts;
   const notes: string[] = [];
   for (const path of targets.flatMap(({ dataDir, walDir }) => (walDir === undefined ? [dataDir] : [dataDir, walDir]))) {
-    if (await isDenied(account, '-x', dirname(path), signal))
+    if (await isDeniedToUser(account, '-x', dirname(path), signal))
       notes.push(`${name} cannot start on ${path}, because its user may not enter ${dirname(path)}: choose another directory`);
     if (!writablePaths.some((writable) => isWithin(path, writable)))
       notes.push(`${name} has ProtectSystem=strict: before it starts on ${path}, add that directory to its ReadWritePaths=`);

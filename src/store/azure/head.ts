@@ -1,5 +1,5 @@
 /** Fetches the properties of a blob. */
-import { exists } from '../object-errors.ts';
+import { alreadyExists } from '../object-errors.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import type { Container } from './container.ts';
@@ -59,5 +59,5 @@ export async function headBlob(container: Container, key: string, { signal }: Ca
 
 /** Avoids an unnecessary upload. */
 export async function refuseExisting(container: Container, key: string, options: CallOptions): Promise<void> {
-  if ((await headBlob(container, key, options)) !== undefined) throw exists(container.location, key);
+  if ((await headBlob(container, key, options)) !== undefined) throw alreadyExists(container.location, key);
 }

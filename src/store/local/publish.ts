@@ -8,7 +8,7 @@
 import { link, lstat, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { exists } from '../object-errors.ts';
+import { alreadyExists } from '../object-errors.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';
 
@@ -41,9 +41,9 @@ async function linkOrRename(root: string, temporary: string, target: string, key
   try {
     await link(temporary, target);
   } catch (error) {
-    if (isErrno(error, 'EEXIST')) throw exists(root, key);
+    if (isErrno(error, 'EEXIST')) throw alreadyExists(root, key);
     if (!isErrno(error, ...NO_HARD_LINK_CODES)) throw error;
-    if ((await lstat(target).catch(() => undefined)) !== undefined) throw exists(root, key);
+    if ((await lstat(target).catch(() => undefined)) !== undefined) throw alreadyExists(root, key);
     await rename(temporary, target);
   }
 }

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
-import { exists } from '../object-errors.ts';
+import { alreadyExists } from '../object-errors.ts';
 import { crcHex, type SpoolReader } from '../spool-reader.ts';
 import { temporaryName } from '../temporary-files.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
@@ -128,7 +128,7 @@ async function confirmLength(handle: FileHandle, key: string, length: number): P
 /** Fails early, before any work is done. `publish` checks again. */
 async function refuseExisting(root: string, key: string): Promise<void> {
   const path = await resolveObjectPath(root, key);
-  if ((await lstat(path).catch(() => undefined)) !== undefined) throw exists(root, key);
+  if ((await lstat(path).catch(() => undefined)) !== undefined) throw alreadyExists(root, key);
 }
 
 async function withTemporary<T>(path: string, write: (handle: FileHandle) => Promise<T>): Promise<T> {

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { backoffMs } from '../../util/backoff.ts';
-import { exists } from '../object-errors.ts';
+import { alreadyExists } from '../object-errors.ts';
 import type { CallOptions, ObjectInfo, StoredObject } from '../types.ts';
 import { wait } from '../../util/waiting.ts';
 import type { Bucket } from './bucket.ts';
@@ -68,7 +68,7 @@ export async function findObject(bucket: Bucket, sent: SentObject, options: Call
 
 /** Avoids unnecessary work, and is the only protection on servers without If-None-Match. */
 export async function refuseExisting(bucket: Bucket, key: string, options: CallOptions): Promise<void> {
-  if ((await headObject(bucket, key, options)) !== undefined) throw exists(bucket.location, key);
+  if ((await headObject(bucket, key, options)) !== undefined) throw alreadyExists(bucket.location, key);
 }
 
 /** Some services are eventually consistent for new objects. These retries take 16 s in total. */

@@ -7,7 +7,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { openFile } from '../../../src/archive/file-access.ts';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { type CheckOptions, findDamage } from '../../../src/boltdb/check.ts';
-import type { Finding } from '../../../src/boltdb/errors.ts';
+import type { BoltFinding } from '../../../src/boltdb/errors.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { fileToDamage, PLANTED } from '../../support/database/bolt-damage.ts';
 import { boltFile, type BoltFileOptions } from '../../support/database/bolt-file.ts';
@@ -42,7 +42,7 @@ async function bboltCheck(path: string): Promise<Verdict> {
   });
 }
 
-async function ourCheck(path: string, options?: CheckOptions): Promise<Finding[]> {
+async function ourCheck(path: string, options?: CheckOptions): Promise<BoltFinding[]> {
   const file = await openFile(path);
   try {
     return await Array.fromAsync(findDamage(file, options), ({ finding }) => finding);
@@ -137,7 +137,7 @@ describe('files written by bbolt', () => {
     },
   );
 
-  async function readContents(path: string): Promise<{ freelist: bigint | undefined; entries: number; problems: Finding[] }> {
+  async function readContents(path: string): Promise<{ freelist: bigint | undefined; entries: number; problems: BoltFinding[] }> {
     let entries = 0;
     const problems = await ourCheck(path, { visitor: () => ({ leaf: (page) => void (entries += page.count) }) });
     const file = await openFile(path);

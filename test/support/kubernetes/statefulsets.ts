@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
 import type { JsonObject } from '../../../src/kubernetes/types.ts';
-import { findEtcd } from '../../../src/platform/statefulset/read.ts';
+import { findEtcdStatefulSet } from '../../../src/platform/statefulset/read.ts';
 import { type MemberOverrides, membersOf, targetsOf } from '../../../src/restore/plan/statefulset/members.ts';
 import { planStatefulSet } from '../../../src/restore/plan/statefulset/plan.ts';
 import type { StatefulSetInput } from '../../../src/restore/plan/statefulset/types.ts';
@@ -97,7 +97,7 @@ export function podsIn(
   given: Partial<MemberOverrides> = {},
 ): StatefulSetInput & { initialCluster: string } {
   const objects: JsonObject[] = readManifests(text, 'the manifest');
-  const set = findEtcd(objects);
+  const set = findEtcdStatefulSet(objects);
   const warden = findWardenContainer(objects, set);
   return {
     set,

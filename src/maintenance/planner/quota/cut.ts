@@ -6,7 +6,7 @@ import { formatBytes } from '../../../util/units.ts';
 import { asWarning, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from '../check.ts';
 import { compactTo, emergencyTargetOf } from '../compaction-target.ts';
 import { compactorOf } from '../compactor.ts';
-import { awaitCompaction, compacting } from '../defragmentation.ts';
+import { compactionWaitOf, compacting } from '../defragmentation.ts';
 import { gatesFor } from '../gates.ts';
 import { snapshotWait } from '../nospace-recovery.ts';
 import { shareText } from '../thresholds.ts';
@@ -39,7 +39,7 @@ export function planCut(view: View): Decision | undefined {
 
 /** No member would show what a step has freed. @returns undefined if the step must run anyway */
 function waitForSizes(pressure: Pressure, view: View, gates: readonly RuleCheck[]): Decision | undefined {
-  if (isRefused(compacting(view))) return unlessRefused(awaitCompaction(view), gates);
+  if (isRefused(compacting(view))) return unlessRefused(compactionWaitOf(view), gates);
   const held = view.members.find(holdsPages);
   const spareMs = spareMsOf(pressure, view.state);
   // The pages of this step are then free as soon as the snapshot ends.

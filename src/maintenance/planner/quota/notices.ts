@@ -6,7 +6,7 @@ import { keepsFreePages } from '../free-pages.ts';
 import { deletionAdviceOf, storedBytesOf } from '../live-data.ts';
 import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf, wouldFill } from '../thresholds.ts';
 import type { ClusterState, Notice, Policy, QuotaWarning, TopWriter } from '../types.ts';
-import { isWithin, viewOf, type View } from '../view.ts';
+import { happenedWithin, viewOf, type View } from '../view.ts';
 import { inUseText, planCut } from './cut.ts';
 import { hasGrownNotably, isCutShort, isLimitedByQuota, isUnderPressure, pressureOf } from './pressure.ts';
 
@@ -38,7 +38,7 @@ function takeover(before: ClusterState, { state, policy }: View): Notice | undef
 function firstCut(before: ClusterState, view: View): Notice | undefined {
   const earlierMs = before.past.cut?.earlyMs;
   if (view.state.past.cut?.earlyMs === earlierMs) return undefined;
-  const wasReported = earlierMs !== undefined && (isLimitedByQuota(before) || isWithin(earlierMs, REPORT_AGAIN_MS, before.nowMs));
+  const wasReported = earlierMs !== undefined && (isLimitedByQuota(before) || happenedWithin(earlierMs, REPORT_AGAIN_MS, before.nowMs));
   return wasReported ? undefined : noticeOf(historyCut(view));
 }
 
@@ -56,8 +56,8 @@ function historyCut(view: Pick<View, 'state' | 'policy'>): QuotaWarning | undefi
   const { earlyMs, writer } = state.past.cut ?? {};
   if (earlyMs === undefined) return undefined;
   const { keep, setting } = compactorOf(view);
-  const isStillShort = isCutShort(state) && (keep === undefined || !('ms' in keep) || isWithin(earlyMs, keep.ms, state.nowMs));
-  if (!isStillShort && !isWithin(earlyMs, CUT_SHOWN_MS, state.nowMs)) return undefined;
+  const isStillShort = isCutShort(state) && (keep === undefined || !('ms' in keep) || happenedWithin(earlyMs, keep.ms, state.nowMs));
+  if (!isStillShort && !happenedWithin(earlyMs, CUT_SHOWN_MS, state.nowMs)) return undefined;
 
   const wanted = keep === undefined ? '' : `, instead of ${keepText(keep)}`;
   const ago = formatDurationShort(Math.max(0, state.nowMs - earlyMs));

@@ -5,7 +5,7 @@
 import { MAX_LAG } from '../../../etcd/cluster/voters.ts';
 import { SNAPSHOT_WAIT_TIMEOUT_MS } from '../nospace-recovery.ts';
 import type { MemberState } from '../types.ts';
-import { isStreaming, isWithin, lagOf, type View } from '../view.ts';
+import { isStreaming, happenedWithin, lagOf, type View } from '../view.ts';
 
 /**
  * Returns the reachable members, each with the bytes that it will have in use once it has settled.
@@ -28,6 +28,6 @@ function isBehind(member: MemberState, view: View): boolean {
   const { past, nowMs } = view.state;
   const hasFailedRead = member.voter && member.readMs === undefined;
   // Without metrics, only the result of the last step shows it.
-  const freedLess = past.cut?.freedLess?.includes(member.id) === true && isWithin(past.cut.atMs, SNAPSHOT_WAIT_TIMEOUT_MS, nowMs);
+  const freedLess = past.cut?.freedLess?.includes(member.id) === true && happenedWithin(past.cut.atMs, SNAPSHOT_WAIT_TIMEOUT_MS, nowMs);
   return member.compacting || hasFailedRead || lagOf(member, view) > MAX_LAG || freedLess;
 }

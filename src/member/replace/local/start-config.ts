@@ -1,6 +1,6 @@
 /** The settings with which etcd joins a cluster. */
 import { isSameList } from '../../../platform/service/settings-text.ts';
-import { configFileOf, type UsedSettings, valueOf } from '../../../platform/settings.ts';
+import { configFileOf, type UsedSettings, settingOf } from '../../../platform/settings.ts';
 import type { JoinSettings } from '../../join.ts';
 
 /** An undefined setting is not set, so the etcd default applies. */
@@ -18,9 +18,9 @@ export function startConfig(where: string, used: Pick<UsedSettings, 'settings'> 
   return {
     where: configFileOf(used.settings) ?? where,
     ...(used.dataDir === undefined ? {} : { dataDir: used.dataDir }),
-    name: valueOf(used, 'name'),
-    initialCluster: valueOf(used, 'initial-cluster'),
-    initialClusterState: valueOf(used, 'initial-cluster-state'),
+    name: settingOf(used, 'name'),
+    initialCluster: settingOf(used, 'initial-cluster'),
+    initialClusterState: settingOf(used, 'initial-cluster-state'),
   };
 }
 
