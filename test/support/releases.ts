@@ -7,20 +7,41 @@ const ROOT = join(import.meta.dirname, '../..');
 
 /** 0.1.0 */
 export const FIRST_RELEASE = 'eb648394';
+/** 1.3.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
+export const LAST_RELEASE = 'f534a08a';
+
+/** @param path relative to the root of the repository */
+export async function readFromCommit(commit: string, path: string): Promise<string> {
+  await requireCommit(commit);
+  return run('git', ['show', `${commit}:${path}`], { cwd: ROOT, env: process.env });
+}
 
 /** @param directory must exist */
 export async function extractCommit(commit: string, directory: string): Promise<void> {
-  const options = { cwd: ROOT, env: process.env };
-  await run('git', ['cat-file', '-e', `${commit}^{commit}`], options).catch((cause: unknown) => {
+  await requireCommit(commit);
+  await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, directory], { cwd: ROOT, env: process.env });
+}
+
+async function requireCommit(commit: string): Promise<void> {
+  await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT, env: process.env }).catch((cause: unknown) => {
     throw new Error(`this test runs commit ${commit}, which this checkout lacks; in a shallow clone, run: git fetch --unshallow`, {
       cause,
     });
   });
-  await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, directory], options);
 }
 
 /** Extracts a commit, and lets it run with today's packages. */
 export async function checkOut(commit: string, directory: string): Promise<void> {
   await extractCommit(commit, directory);
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+}
+
+/**
+ * Builds a commit with its own bundler, because a bundle starts several times faster than the source.
+ * @returns its `bin/etcd-warden`, for the option `executable` of `runWarden()`
+ */
+export async function buildCommit(commit: string, directory: string): Promise<string> {
+  await checkOut(commit, directory);
+  const script = "console.log(await (await import('./tools/package/bundle-files.ts')).ensureBundleFiles())";
+  return (await run(process.execPath, ['--input-type=module', '--eval', script], { cwd: directory })).trim();
 }

@@ -1,0 +1,339 @@
+// @programs etcd-3.6
+/**
+ * The last release and today's code take turns on one host, with the same configuration, state directory, store and
+ * etcd. Each test runs as an upgrade and as a downgrade: `before` writes, and `after` takes over. Only the CLI is used.
+ */
+import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
+import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
+import { churnUntil } from '../../support/etcd/churn.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
+import { freePorts, until } from '../../support/processes.ts';
+import { buildCommit, LAST_RELEASE } from '../../support/releases.ts';
+import { runWarden, startWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+type Release = 'last' | 'today';
+type Settings = Readonly<Record<string, unknown>>;
+
+interface Verdict {
+  readonly action: string;
+}
+
+interface Listed {
+  readonly backups: readonly {
+    readonly id: string;
+    readonly lineage: string;
+    readonly state: string;
+    readonly held?: string | null;
+    readonly copies: readonly { readonly verified: boolean; readonly check: { readonly level: string } | null }[];
+    readonly retention: readonly Verdict[];
+  }[];
+  readonly generations: readonly Settings[];
+  readonly seams?: readonly Settings[];
+  readonly oddities: readonly Settings[];
+  readonly window?: { readonly last: { readonly revision: string }; readonly gaps: readonly Settings[] };
+}
+
+const QUOTA = 16 * 2 ** 20;
+const root = temporaryDirectory('last-release');
+const executables: Record<Release, string> = { today: WARDEN, last: '' };
+let encryptedAndSigned: Settings;
+
+beforeAll(async () => {
+  mkdirSync(join(root, 'release'));
+  executables.last = await buildCommit(LAST_RELEASE, join(root, 'release'));
+  const identity = await generateIdentity();
+  encryptedAndSigned = {
+    encryption: { recipients: [await identityToRecipient(identity)], identityFile: writeSecret('identity', identity) },
+    signing: { keyFile: writeSecret('signing-key', OPENSSH_KEY), trusted: [OPENSSH_PUBLIC] },
+  };
+});
+afterAll(() => removeDirectory(root));
+
+function writeSecret(name: string, value: string): string {
+  writeFileSync(join(root, name), value, { mode: 0o600 });
+  return join(root, name);
+}
+
+/** A configuration, with its store and its state directory. Both releases run on it. */
+class Host {
+  readonly directory = temporaryDirectory('host');
+  readonly store = join(this.directory, 'store');
+  readonly config = join(this.directory, 'config.yaml');
+  readonly #context: TestContext;
+  readonly #settings: Settings;
+
+  constructor(context: TestContext, settings: Settings = {}) {
+    this.#context = context;
+    this.#settings = settings;
+    context.onTestFinished(() => removeDirectory(this.directory));
+  }
+
+  /** Points the configuration at an etcd. */
+  use(endpoint: string, global: Settings = {}): void {
+    const main = { endpoints: [endpoint], retention: { keepLast: 1 }, doctor: { schedule: 'off' }, ...this.#settings };
+    const stores = { disk: { type: 'local', path: this.store } };
+    writeFileSync(this.config, JSON.stringify({ stateDir: join(this.directory, 'state'), clusters: { main }, stores, ...global }));
+  }
+
+  async startEtcd(name: string): Promise<PlainEtcd> {
+    const etcd = await startPlainEtcd('3.6', join(this.directory, name));
+    this.#context.onTestFinished(() => etcd.stop());
+    this.use(etcd.endpoint);
+    return etcd;
+  }
+
+  attempt(release: Release, ...args: string[]): Promise<WardenResult> {
+    return runWarden([...args, '--config', this.config, '--json'], { executable: executables[release] });
+  }
+
+  async run<T = Settings>(release: Release, ...args: string[]): Promise<T> {
+    const result = await this.attempt(release, ...args);
+    this.#context.expect(result.code, `${release}: ${args.join(' ')}\n${result.stdout}${result.stderr}`).toBe(0);
+    return result.json<T>();
+  }
+
+  async backUp(release: Release, ...args: string[]): Promise<string> {
+    return (await this.run<{ id: string }>(release, 'backup', ...args)).id;
+  }
+
+  /** Restores into a new directory, and starts etcd on it. */
+  async restore(release: Release, name: string, ...source: string[]): Promise<PlainEtcd> {
+    const [peer] = await freePorts(1);
+    const member = ['--name', 'default', '--initial-cluster', `default=http://127.0.0.1:${peer}`];
+    await this.run(release, 'restore', ...source, '--data-dir', join(this.directory, name), ...member, '--yes');
+    return this.startEtcd(name);
+  }
+
+  /** Runs the daemon until the store has every change, including those that `write` makes. */
+  async record(release: Release, etcd: PlainEtcd, write: () => Promise<unknown>): Promise<void> {
+    const [port] = await freePorts(1);
+    this.use(etcd.endpoint, { http: { listen: `127.0.0.1:${port}` } });
+    const daemon = startWarden(['run', '--config', this.config], { executable: executables[release], timeoutMs: 280_000 });
+    this.#context.onTestFinished(() => daemon.kill('SIGKILL'));
+    await write();
+    const revision = await revisionOf(etcd);
+    const isStored = async (): Promise<boolean> =>
+      Number((await this.run<Listed>(release, 'list')).window?.last.revision) >= Number(revision);
+    await until(isStored, () => daemon.stdout() + daemon.stderr(), { everyMs: 1_000, timeoutMs: 120_000 });
+    daemon.kill('SIGTERM');
+    this.#context.expect((await daemon.done).code).toBe(0);
+  }
+
+  /** Returns what both releases see in the store, and fails if they differ. Wording is left out, because it may change. */
+  async agreedView() {
+    const view = async (release: Release) => {
+      const { backups, generations, seams = [], oddities, window } = await this.run<Listed>(release, 'list');
+      const { lines } = await this.run<{ lines: readonly (Verdict & { id: string })[] }>(release, 'prune', '--dry-run');
+      return {
+        backups: backups.map(({ id, lineage, state, held, copies, retention }) => ({
+          id,
+          lineage,
+          state,
+          held,
+          verified: copies[0]?.verified,
+          checked: copies[0]?.check?.level,
+          action: retention[0]?.action,
+        })),
+        wouldRemove: lines.flatMap(({ id, action }) => (action === 'remove' ? id : [])).toSorted(),
+        generations,
+        seams,
+        oddities,
+        window,
+      };
+    };
+    const [last, today] = await Promise.all([view('last'), view('today')]);
+    this.#context.expect(today).toMatchObject(last);
+    this.#context.expect(today.oddities).toEqual([]);
+    for (const backup of today.backups) this.#context.expect(backup).toMatchObject({ state: 'complete', verified: true });
+    return today;
+  }
+}
+
+/** The keys of clients, with their values, revisions and versions. */
+async function dataOf(etcd: PlainEtcd): Promise<unknown> {
+  return (JSON.parse(await etcd.etcdctl('get', 'k', '--prefix', '--write-out=json')) as { kvs: unknown }).kvs;
+}
+
+async function revisionOf(etcd: PlainEtcd): Promise<string> {
+  return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
+}
+
+describe.concurrent.for([
+  { name: 'a downgrade', before: 'today', after: 'last' },
+  { name: 'an upgrade', before: 'last', after: 'today' },
+] as const)('after $name', ({ before, after }) => {
+  test.for(['plain', 'encrypted and signed'])('%s backups keep their checks, holds and key indexes', async (kind, context) => {
+    const host = new Host(context, kind === 'plain' ? {} : encryptedAndSigned);
+    const etcd = await host.startEtcd('original');
+    await etcd.fill(20);
+    const held = await host.backUp(before);
+    const released = await host.backUp(before);
+    await etcd.etcdctl('put', 'k1', 'changed');
+    const newest = await host.backUp(before);
+    await host.run(before, 'verify', newest, '--level', 'content');
+    await host.run(before, 'hold', held, '--reason', 'an audit');
+    await host.run(before, 'hold', released, '--reason', 'a test');
+    await host.run(before, 'release', released);
+
+    expect(await host.agreedView()).toMatchObject({
+      backups: [{ id: held, held: 'an audit' }, { id: released }, { id: newest, checked: 'content' }],
+      wouldRemove: [released],
+    });
+    const ok = { outcome: 'ok', level: 'proved' };
+    expect(await host.run(after, 'verify', '--all', '--level', 'proved')).toMatchObject({ results: [ok, ok, ok] });
+    expect(await host.run(after, 'get', newest, 'k1')).toMatchObject({ value: 'changed', snapshot: { indexed: true } });
+
+    const next = await host.backUp(after, '--prune');
+    expect(await host.agreedView()).toMatchObject({ backups: [{ id: held }, { id: next }], generations: [{ accepted: true }], seams: [] });
+
+    await etcd.etcdctl('put', 'k2', 'changed');
+    const data = await dataOf(etcd);
+    const last = await host.backUp(before);
+    await etcd.stop();
+    expect(await dataOf(await host.restore(after, 'restored', last))).toEqual(data);
+  });
+
+  test('the change log continues without a gap, and restores a point in time', async (context) => {
+    const changes = { keep: '1d', every: '1s', folder: join(temporaryDirectory('changes'), 'changes') };
+    const host = new Host(context, { ...encryptedAndSigned, changes, maintenance: { enabled: false } });
+    const etcd = await host.startEtcd('original');
+    await etcd.fill(5);
+    await host.backUp(before);
+    await host.record(before, etcd, () => etcd.fill(10));
+    await etcd.etcdctl('del', 'k3');
+    await host.record(after, etcd, () => etcd.fill(2));
+    const [revision, data] = [await revisionOf(etcd), await dataOf(etcd)];
+    await host.record(before, etcd, () => etcd.etcdctl('del', 'k', '--prefix'));
+    await etcd.stop();
+
+    expect(await host.agreedView()).toMatchObject({ window: { gaps: [] }, generations: [{ accepted: true }] });
+    expect(await host.run(after, 'verify')).toMatchObject({ changes: [{ outcome: 'ok', level: 'content', damaged: [] }] });
+    expect(await dataOf(await host.restore(after, 'restored', '--revision', revision))).toEqual(data);
+  });
+
+  test('a restored cluster is accepted, and the old one is protected until its release', async (context) => {
+    const host = new Host(context);
+    const original = await host.startEtcd('original');
+    await original.fill(5);
+    const old = [await host.backUp(before), await host.backUp(before)] as const;
+    await original.stop();
+    await host.restore(before, 'restored', '--latest');
+    await host.run(after, 'restore', '--check', '--data-dir', join(host.directory, 'restored'));
+    await host.backUp(after);
+    expect(await host.agreedView()).toMatchObject({ generations: [{ released: false }, { accepted: true }], wouldRemove: [] });
+
+    await host.run(before, 'release', old[1]);
+    expect(await host.agreedView()).toMatchObject({ generations: [{ released: true }, { accepted: true }], wouldRemove: old });
+  });
+
+  test('a rebuilt cluster is refused until it is accepted', async (context) => {
+    const host = new Host(context);
+    const original = await host.startEtcd('original');
+    await original.fill(20);
+    const older = await host.backUp(before);
+    await host.backUp(before);
+    await original.stop();
+    await (await host.startEtcd('rebuilt')).fill(5);
+    expect((await host.attempt(after, 'backup')).code).toBe(14);
+
+    await host.run(before, 'accept-cluster', '--reason', 'rebuilt');
+    await host.backUp(after);
+    expect(await host.agreedView()).toMatchObject({ generations: [{ released: false }, { accepted: true }], wouldRemove: [older] });
+  });
+
+  test('a clone stays a clone, until accept-cluster prefers it', async (context) => {
+    const host = new Host(context);
+    let original = await host.startEtcd('original');
+    await original.fill(5);
+    await host.backUp(before);
+    await original.stop();
+    const clone = await host.restore(before, 'clone', '--latest');
+    await host.backUp(before);
+    original = await host.startEtcd('original');
+    const ofOriginal = await host.backUp(before);
+    expect(await host.agreedView()).toMatchObject({ generations: [{ clone: true }, { accepted: true }] });
+    expect(await host.run(after, 'show', 'latest')).toMatchObject({ id: ofOriginal });
+
+    host.use(clone.endpoint);
+    expect((await host.attempt(after, 'backup')).code).toBe(14);
+    expect((await host.agreedView()).wouldRemove).toEqual([]);
+
+    await original.stop();
+    await host.run(before, 'accept-cluster');
+    const ofClone = await host.backUp(after);
+    expect((await host.agreedView()).wouldRemove).not.toContain(ofOriginal);
+    expect(await host.run(after, 'show', 'latest')).toMatchObject({ id: ofClone });
+  });
+
+  test('an unmounted disk is noticed by the state directory, and its notification is neither repeated nor forgotten', async (context) => {
+    const receiver = await startReceiver();
+    context.onTestFinished(() => receiver.close());
+    const host = new Host(context);
+    const etcd = await host.startEtcd('original');
+    host.use(etcd.endpoint, { notify: { webhookUrlFile: writeSecret(`webhook-${before}`, receiver.url) } });
+    await etcd.fill(5);
+    await host.backUp(before);
+    const notified = (): string[] =>
+      receiver.heard
+        .splice(0)
+        .flatMap(({ body }) => (JSON.parse(body) as { notices: { code: string; status: string }[] }).notices)
+        .map(({ code, status }) => `${status} ${code}`);
+
+    // A link to another directory stands for the empty mount point.
+    renameSync(host.store, join(host.directory, 'unmounted'));
+    mkdirSync(join(host.directory, 'mount-point'));
+    symlinkSync(join(host.directory, 'mount-point'), host.store);
+    await host.attempt(before, 'run', '--once');
+    expect(notified()).toContain('firing store-missing');
+    expect((await host.attempt(after, 'run', '--once')).stdout).toContain('store-missing');
+    expect(notified()).not.toContain('firing store-missing');
+
+    rmSync(host.store);
+    renameSync(join(host.directory, 'unmounted'), host.store);
+    await host.run(after, 'run', '--once');
+    expect(notified()).toContain('resolved store-missing');
+  });
+
+  test('the maintenance record in etcd keeps the last cut and defragmentation', async (context) => {
+    await using cluster = await startCluster({ minor: '3.6', members: 1, quotaBackendBytes: QUOTA });
+    const host = new Host(context, { maintenance: { allowSingleMember: true } });
+    host.use(cluster.endpoints[0]!);
+    const readRecord = async () =>
+      JSON.parse(await cluster.etcdctl(['get', '/etcd-warden/maintenance/main', '--print-value-only'])) as {
+        cut: { atMs: number; revision: string };
+        defrags: Record<string, { atMs: number }>;
+        compaction: { revision: string };
+      };
+    await churnUntil(cluster.members[0]!, 0.88 * QUOTA);
+    await host.run(before, 'maintain');
+    await host.run(before, 'defrag', '--all', '--yes');
+    const written = await readRecord();
+    expect(Object.keys(written.defrags)).toHaveLength(1);
+
+    // A release that cannot read the record replaces it with an empty one.
+    rmSync(join(host.directory, 'state'), { recursive: true });
+    await host.run(after, 'compact', '--keep', '1', '--yes');
+    const { compaction, cut, defrags } = await readRecord();
+    expect(Number(compaction.revision)).toBeGreaterThan(Number(written.compaction.revision));
+    expect(cut).toMatchObject({ atMs: written.cut.atMs, revision: written.cut.revision });
+    expect(Object.values(defrags)).toMatchObject(Object.values(written.defrags).map(({ atMs }) => ({ atMs })));
+  });
+
+  test('the output of config print is a configuration with the same values', async (context) => {
+    const host = new Host(context, { changes: { keep: '1d' } });
+    const [unused] = await freePorts(1);
+    host.use(`http://127.0.0.1:${unused}`);
+    const printed = await runWarden(['config', 'print', '--config', host.config], { executable: executables[before] });
+    writeFileSync(host.config, printed.stdout);
+    const [last, today] = await Promise.all([host.run('last', 'config', 'print'), host.run('today', 'config', 'print')]);
+    expect(today['values']).toMatchObject(last['values'] as Settings);
+    const [lastCheck, todayCheck] = await Promise.all([host.run('last', 'config', 'check'), host.run('today', 'config', 'check')]);
+    expect(todayCheck['warnings']).toHaveLength((lastCheck['warnings'] as string[]).length);
+  });
+});
