@@ -13,3 +13,13 @@ test.each([
 ])('an unready daemon responds to /health?%s with %i', (query, status, body) => {
   expect(healthResponse({ ready: false, reasons, clusters: {} }, new URLSearchParams(query))).toMatchObject({ status, body: `${body}\n` });
 });
+
+test.each([
+  ['no-quorum', 'cluster-unreachable', 200],
+  ['no-backup', 'backups-unknown', 200],
+  ['no-backup', 'cluster-unreachable', 503],
+  ['cluster-unreachable', 'no-quorum', 503],
+])('an exclusion also covers the codes that were split from it: exclude=%s and %s give %i', (exclude, code, status) => {
+  const report = { ready: false, reasons: [{ code, message: '' }], clusters: {} };
+  expect(healthResponse(report, new URLSearchParams({ exclude })).status).toBe(status);
+});

@@ -47,7 +47,7 @@ export const BACKUP_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenNoBackup',
       finding: 'no-backup',
-      expr: `max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${LAST_SUCCESS_TIME} unless on (cluster) ${reported('backups-unknown')} or on (cluster) ${reported('no-backup')}`,
+      expr: `(max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${LAST_SUCCESS_TIME} or on (cluster) ${reported('no-backup')}) unless on (cluster) ${reported('backups-unknown')}`,
       after: '1h',
       severity: 'critical',
       summary: 'There is no complete backup of {{ $labels.cluster }}',

@@ -11,7 +11,7 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       name: 'EtcdWardenNoQuorum',
       finding: 'no-quorum',
       // The alerts on etcd's own metrics are silent if etcd is not scraped.
-      expr: reported('no-quorum'),
+      expr: `${reported('no-quorum')} unless on (cluster) ${reported('cluster-unreachable')}`,
       after: '5m',
       severity: 'critical',
       summary: '{{ $labels.cluster }} has no quorum, or no member responds',
