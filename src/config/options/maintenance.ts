@@ -14,7 +14,7 @@ export const MAINTENANCE_OPTIONS = [
     path: 'maintenance.schedule',
     format: 'cron',
     default: '*/10 * * * *',
-    doc: 'Schedule on which the daemon checks whether maintenance is due. On NOSPACE, or when a threshold is crossed, it acts within a minute.',
+    doc: 'Schedule on which the daemon checks whether maintenance is due. It also acts when a probe finds NOSPACE, or a threshold crossed.',
     flag: 'maintenance-schedule',
   },
   {
