@@ -167,7 +167,7 @@ async function writeSegments(store: string, { lineage, clusterId, revision: newe
     }
     const last = from + BigInt(done);
     entries.push(encodeTime(Date.now(), last), encodeEnd(last, records));
-    const path = join(store, segmentKey('default', { lineage, first, last, encrypted: false }, randomBytes));
+    const path = join(store, segmentKey('default', { generationId: lineage, first, last, encrypted: false }, randomBytes));
     mkdirSync(join(path, '..'), { recursive: true });
     const writer = await createArchiveWriter({
       spoolPath: path,

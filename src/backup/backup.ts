@@ -1,5 +1,5 @@
 /** The entry points of a backup. They decide which clusters to back up; `phases/take-backup.ts` backs up one. */
-import { backupsOfCluster } from '../catalog/history/successions.ts';
+import { backupsOfCluster } from '../catalog/generations/owner.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

@@ -1,4 +1,4 @@
-import { currentGeneration } from '../catalog/history/generations.ts';
+import { currentGeneration } from '../catalog/generations/states.ts';
 import { retentionView } from '../catalog/retention-view.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
@@ -17,11 +17,11 @@ export function keptByRetention(
   policy: RetentionConfig,
   nowMs: number,
 ): (id: string) => boolean {
-  const lineage = currentGeneration(catalog.generations)?.lineage;
+  const generationId = currentGeneration(catalog.generations)?.id;
   const inputs = stores.map((store) => ({ ...retentionView(catalog, store), policy: policyOn(policy, store), nowMs }));
   return (id) =>
-    lineage === undefined ||
-    inputs.some((input) => wouldKeep(input, { id, timeMs: timeOfId(id)!, lineage, verified: true, suspect: false }));
+    generationId === undefined ||
+    inputs.some((input) => wouldKeep(input, { id, timeMs: timeOfId(id)!, generationId, verified: true, suspect: false }));
 }
 
 /** Whether the command leaves out a store of the cluster. That store may keep backups whose host files are in the others. */

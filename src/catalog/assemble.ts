@@ -1,21 +1,16 @@
 /** Combines the scans of several stores into one catalog. */
 import { dataKey, filesKey } from '../format/object-keys.ts';
-import { IMPORTED_LINEAGE, timeOfId } from '../format/ids.ts';
+import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
-import { generationsOf, confirmedLineages } from './history/generations.ts';
-import { withImportTimes } from './history/import-times.ts';
-import { withLaggingMarked } from './history/lagging.ts';
+import { decodeFact, type GenerationFact } from './generations/facts.ts';
+import { sortIntoGenerations } from './generations/generations.ts';
+import { ASSUMED_OWNER, withOwner } from './generations/owner.ts';
+import { successionsOf } from './generations/successions.ts';
 import { evaluateDifference, namedMembers } from './majority.ts';
-import { sortByDataAge } from './history/order.ts';
-import { sameLineages, discontinuitiesOf } from './history/discontinuities.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
-import { FACT_SCHEMA } from '../format/facts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
-import { isAfterRecovery, successionsOf, supersederOf } from './history/successions.ts';
-import { withEmptiedMarked } from './history/emptied.ts';
-import { cloneFactsOf, cloneLineagesOf, withClonesMarked } from './history/clones.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<StoredCheck['level']>[];
 
@@ -41,10 +36,11 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     const backupFacts = { facts: (facts.get(id) ?? []).sort(newestFirst), members: named.get(manifest.lineage)?.size ?? 0 };
     return [assembleBackup(manifest, scans, { ...backupFacts, differs: differing.length > 0 }, unreachable)];
   });
-  const acceptances = scans.flatMap((scan) => scan.acceptances);
+  const generationFacts = distinct(scans.flatMap(({ acceptances }) => acceptances)).map(decodeFact);
   return {
     cluster,
-    ...combineBackups(found, acceptances),
+    ...sortIntoGenerations(found, generationFacts),
+    owner: ASSUMED_OWNER,
     anomalies,
     leftovers: scans.flatMap(leftoversOf),
     unreachable,
@@ -61,63 +57,32 @@ function archivedIn(scans: readonly StoreScan[]): Pick<Catalog, 'archived'> {
   return archived.size === 0 ? {} : { archived };
 }
 
-function combineBackups(
-  found: readonly Omit<Backup, 'asOfMs'>[],
-  acceptances: readonly Acceptance[],
-): Pick<Catalog, 'backups' | 'generations' | 'discontinuities' | 'acceptances'> {
-  const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
-  const records = successionsOf({ acceptances: sorted });
-  const clones = new Set([...cloneLineagesOf(found, sorted), ...cloneFactsOf(sorted).map(({ lineage }) => lineage)]);
-  const dated = sortByDataAge(
-    withImportTimes(withSameLineages(found)),
-    (backup) => clones.has(backup.manifest.lineage) || records.some((each) => isAfterRecovery(backup, each)),
-  );
-  const withSuperseders = withClonesMarked(
-    dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) })),
-    sorted,
-  );
-  const backups = withEmptiedMarked(withLaggingMarked(withSuperseders), confirmedLineages(dated, sorted));
-  const generations = generationsOf(backups, sorted);
-  return { backups, generations, discontinuities: discontinuitiesOf(backups, generations, sorted), acceptances: sorted };
-}
-
 /**
  * Adds a backup that all its stores have just confirmed, so that the stores need not be listed again.
- * @param acceptances the acceptances that were written with the backup
+ * @param facts the facts that were written with the backup
  * @param isSigned the signature is added only when the manifest is encoded
  */
-export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances: readonly Acceptance[], isSigned = false): Catalog {
-  const { id, cluster, stores, proof, keyCount } = manifest;
+export function withNewBackup(catalog: Catalog, manifest: Manifest, facts: readonly GenerationFact[], isSigned = false): Catalog {
+  const { id, cluster, lineage: generationId, stores, proof, keyCount } = manifest;
   const assessment = evaluateDifference(manifest, { suspect: manifest.suspect, proof }, 0);
   const { suspect } = assessment;
   const verified = suspect === undefined && (proof !== undefined || keyCount !== undefined);
   const copies = stores.map((store): Copy => {
     return { store, manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified };
   });
-  const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
-  const backup = { id, cluster, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...facts } as const;
-  const combined = combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]);
-  return { ...catalog, ...combined, ...(catalog.running && { running: { lineage: manifest.lineage } }) };
+  const known = { unasked: [], held: undefined, ...assessment, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
+  const backup = { id, cluster, generationId, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...known } as const;
+  const combined = { ...catalog, ...sortIntoGenerations([...catalog.backups, backup], [...catalog.facts, ...facts]) };
+  return catalog.owner.kind === 'assumed' ? combined : withOwner(combined, generationId);
 }
 
 /** Adds succession records that were read from etcd, because the stores may not have them yet. */
 export function withSuccessions(catalog: Catalog, records: readonly Succession[]): Catalog {
   const known = successionsOf(catalog);
   const facts = records
-    .filter((each) => !isKnownTo(known, each))
-    .map((succession): Acceptance => {
-      const { time, successor: clusterId } = succession;
-      return { schema: FACT_SCHEMA, kind: 'succession', time, tool: '', lineage: IMPORTED_LINEAGE, clusterId, succession };
-    });
-  return facts.length === 0 ? catalog : { ...catalog, ...combineBackups(catalog.backups, [...catalog.acceptances, ...facts]) };
-}
-
-function withSameLineages<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
-  const names = sameLineages(backups);
-  return backups.map((backup) => {
-    const lineage = names.get(backup.manifest.lineage);
-    return lineage === undefined ? backup : { ...backup, manifest: { ...backup.manifest, lineage } };
-  });
+    .filter((record) => !isKnownTo(known, record))
+    .map((record): GenerationFact => ({ kind: 'succession', clusterId: record.successor, record, time: record.time }));
+  return facts.length === 0 ? catalog : { ...catalog, ...sortIntoGenerations(catalog.backups, [...catalog.facts, ...facts]) };
 }
 
 interface BackupFacts {
@@ -125,7 +90,7 @@ interface BackupFacts {
   readonly facts: readonly FoundCheck[];
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly differs: boolean;
-  /** The number of members named by the backups of this lineage. */
+  /** The number of members named by the backups of this generation. */
   readonly members: number;
 }
 
@@ -174,6 +139,7 @@ function assembleBackup(
   return {
     id,
     cluster,
+    generationId: manifest.lineage,
     timeMs: timeOfId(id)!,
     manifest,
     copies,

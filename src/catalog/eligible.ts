@@ -1,4 +1,5 @@
 /** Decides which backups may be chosen without their ID. Pure. */
+import { isAccepted } from './generations/states.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
@@ -30,8 +31,8 @@ export function newestAcceptedBackup(catalog: Pick<Catalog, 'backups' | 'generat
 }
 
 export function acceptedBackups({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup[] {
-  const unaccepted = new Set(generations.filter(({ accepted }) => !accepted).map(({ lineage }) => lineage));
-  return backups.filter(({ manifest }) => !unaccepted.has(manifest.lineage));
+  const unaccepted = new Set(generations.filter((each) => !isAccepted(each)).map(({ id }) => id));
+  return backups.filter((backup) => !unaccepted.has(backup.generationId));
 }
 
 /** Whether some store lists all files of the backup. The files may still be damaged. */

@@ -1,8 +1,9 @@
+import { isAccepted } from './generations/states.ts';
 import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
-import { announceRestore, dateAfterStoredChecks, releaseBackup, writeAcceptance, writeCheck, type FactContext } from './facts.ts';
+import { announceRestore, dateAfterStoredChecks, releaseBackup, writeGenerationFact, writeCheck, type FactContext } from './facts.ts';
 import { holdBackup } from './removal/hold.ts';
 import { readCatalog } from './read.ts';
 
@@ -78,10 +79,10 @@ describe('facts', () => {
     const stores = [memoryStore('local')];
     seedBackup(stores, { time: '2026-11-22T08:00:00.000Z' });
     seedBackup(stores, { time: '2026-11-22T09:00:00.000Z' });
-    seedBackup(stores, { time: '2026-11-22T10:00:00.000Z', lineage: LINEAGE_TWO });
+    seedBackup(stores, { time: '2026-11-22T10:00:00.000Z', lineage: GENERATION_TWO });
     const catalog = await readCatalog(stores, 'prod', { signal });
     expect((await releaseBackup(stores, catalog, catalog.backups[0]!, at('11:00'))).releasedGeneration).toBeUndefined();
-    expect((await releaseBackup(stores, catalog, catalog.backups[1]!, at('11:00'))).releasedGeneration).toBe(LINEAGE_ONE);
+    expect((await releaseBackup(stores, catalog, catalog.backups[1]!, at('11:00'))).releasedGeneration).toBe(GENERATION_ONE);
     expect((await readCatalog(stores, 'prod', { signal })).generations).toMatchObject([
       { released: true },
       { released: false, accepted: false },
@@ -93,10 +94,10 @@ describe('facts', () => {
     seedBackup(stores, { time: '2026-11-22T09:00:00.000Z' });
     const restore = sampleRestore({ clusterId: 'b' });
     expect(await announceRestore(stores, restore, at('10:00'))).toMatchObject([{ store: 'local' }, { store: 's3' }]);
-    seedBackup(stores, { time: '2026-11-22T11:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'b' });
+    seedBackup(stores, { time: '2026-11-22T11:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'b' });
     const catalog = await readCatalog([stores[1]!], 'prod', { signal });
-    expect(catalog.acceptances).toMatchObject([{ kind: 'restore', lineage: LINEAGE_ONE, restore }]);
-    expect(catalog.generations.map(({ accepted }) => accepted)).toEqual([true, true]);
+    expect(catalog.facts).toMatchObject([{ kind: 'restore', sourceGenerationId: GENERATION_ONE, record: restore }]);
+    expect(catalog.generations.map(isAccepted)).toEqual([true, true]);
   });
 
   test('a restore from a file is announced only if the cluster has a name', async () => {
@@ -105,16 +106,21 @@ describe('facts', () => {
     expect(await announceRestore(stores, restore, at('10:00'))).toEqual([]);
     expect(stores[0]!.objects.size).toBe(0);
     await announceRestore(stores, restore, at('10:00'), 'prod');
-    expect((await readCatalog(stores, 'prod', { signal })).acceptances).toMatchObject([{ lineage: '0'.repeat(16), restore }]);
+    expect((await readCatalog(stores, 'prod', { signal })).facts).toMatchObject([{ sourceGenerationId: '0'.repeat(16), record: restore }]);
   });
 
   test('the next catalog shows an accepted generation', async () => {
     const stores = [memoryStore('local')];
     seedBackup(stores, { time: '2026-11-22T09:00:00.000Z' });
-    seedBackup(stores, { time: '2026-11-22T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'b' });
-    await writeAcceptance(stores, 'prod', { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'b', reason: 'moved' }, at('11:00'));
+    seedBackup(stores, { time: '2026-11-22T10:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'b' });
+    await writeGenerationFact(
+      stores,
+      'prod',
+      { kind: 'acceptance', generationId: GENERATION_TWO, clusterId: 'b', backup: undefined, reason: 'moved' },
+      at('11:00'),
+    );
     const catalog = await readCatalog(stores, 'prod', { signal });
-    expect(catalog.generations.map(({ accepted }) => accepted)).toEqual([true, true]);
-    expect(catalog.acceptances).toMatchObject([{ kind: 'accept', reason: 'moved' }]);
+    expect(catalog.generations.map(isAccepted)).toEqual([true, true]);
+    expect(catalog.facts).toMatchObject([{ kind: 'acceptance', reason: 'moved' }]);
   });
 });

@@ -1,13 +1,14 @@
 /** Writes facts that are recorded after a backup. All stores get the same objects, so that any single store has all facts. */
 import { WardenError } from '../errors.ts';
 import { encodeAcceptance, encodeCheck, FACT_SCHEMA } from '../format/facts.ts';
-import { IMPORTED_LINEAGE, type RandomBytes } from '../format/ids.ts';
+import { IMPORTED_GENERATION, type RandomBytes } from '../format/ids.ts';
 import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/object-keys.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
 import type { Store } from '../store/types.ts';
+import { type NewFact, storedFieldsOf } from './generations/facts.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface FactContext {
@@ -84,7 +85,7 @@ export async function dateAfterStoredChecks(
 export async function releaseBackup(
   stores: readonly Store[],
   catalog: Catalog,
-  { id, manifest }: Backup,
+  { id, generationId, manifest }: Backup,
   context: FactContext,
 ): Promise<{ readonly outcomes: readonly FactOutcome[]; readonly releasedGeneration: string | undefined }> {
   const { cluster, backups, generations } = catalog;
@@ -94,21 +95,27 @@ export async function releaseBackup(
     { kind: 'release', id },
     await dateAfterStoredChecks(['hold', 'release'], stores, { cluster, id }, context),
   );
-  const { lineage, clusterId } = manifest;
-  const newest = backups.findLast((each) => each.manifest.lineage === lineage && each.copies.some(({ verified }) => verified));
-  if (lineage === generations.at(-1)?.lineage || newest?.id !== id) return { outcomes, releasedGeneration: undefined };
-  const released = await writeAcceptance(stores, cluster, { kind: 'release', lineage, clusterId, reason: `with ${id}` }, context);
-  return { outcomes: [...outcomes, ...released], releasedGeneration: lineage };
+  const { clusterId } = manifest;
+  const newest = backups.findLast((each) => each.generationId === generationId && each.copies.some(({ verified }) => verified));
+  if (generationId === generations.at(-1)?.id || newest?.id !== id) return { outcomes, releasedGeneration: undefined };
+  const released = await writeGenerationFact(stores, cluster, { kind: 'release', generationId, clusterId, reason: `with ${id}` }, context);
+  return { outcomes: [...outcomes, ...released], releasedGeneration: generationId };
 }
 
-export async function writeAcceptance(
+export async function writeGenerationFact(
   stores: readonly Store[],
   cluster: string,
-  fields: Pick<Acceptance, 'kind' | 'lineage' | 'clusterId'> & Partial<Pick<Acceptance, 'backup' | 'reason' | 'restore' | 'succession'>>,
+  fact: NewFact,
   context: FactContext,
 ): Promise<readonly FactOutcome[]> {
   const { now, tool, random, signer } = context;
-  const acceptance: Acceptance = { schema: FACT_SCHEMA, time: now.toISOString(), tool, ...fields, ...(signer && { cluster }) };
+  const acceptance: Acceptance = {
+    schema: FACT_SCHEMA,
+    time: now.toISOString(),
+    tool,
+    ...storedFieldsOf(fact),
+    ...(signer && { cluster }),
+  };
   return putEverywhere(stores, acceptanceKey(cluster, now, acceptance.kind, random), encodeAcceptance(acceptance, signer), context);
 }
 
@@ -124,8 +131,8 @@ export async function announceRestore(
 ): Promise<readonly FactOutcome[]> {
   if (cluster === undefined) return [];
   const { clusterId, source } = restore;
-  const lineage = source.lineage ?? IMPORTED_LINEAGE;
-  return writeAcceptance(stores, cluster, { kind: 'restore', lineage, clusterId, restore }, context);
+  const sourceGenerationId = source.lineage ?? IMPORTED_GENERATION;
+  return writeGenerationFact(stores, cluster, { kind: 'restore', sourceGenerationId, clusterId, record: restore }, context);
 }
 
 async function putEverywhere(

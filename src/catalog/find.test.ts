@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
-import { LINEAGE_TWO } from '../../test/support/backups/manifests.ts';
+import { GENERATION_TWO } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
-import { IMPORTED_LINEAGE } from '../format/ids.ts';
+import { IMPORTED_GENERATION } from '../format/ids.ts';
 import { findBackup } from './find.ts';
 import { readCatalog } from './read.ts';
 
 const { signal } = new AbortController();
 const store = memoryStore('local');
 const nine = seedBackup([store], { time: '2026-11-22T09:00:00.000Z', revision: '900' });
-const ten = seedBackup([store], { time: '2026-11-22T10:00:00.040Z', revision: '5', lineage: LINEAGE_TWO });
+const ten = seedBackup([store], { time: '2026-11-22T10:00:00.040Z', revision: '5', lineage: GENERATION_TWO });
 const damaged = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', revision: '901' });
 seedCheck([store], { id: damaged.id, kind: 'verify', outcome: 'failed' });
 const catalog = await readCatalog([store], 'prod', { signal });
@@ -45,7 +45,7 @@ describe('finding a backup', () => {
 
   test('latest skips imported backups if there are others; a time does not', async () => {
     const mixed = memoryStore('local');
-    const imported = seedBackup([mixed], { time: '2026-11-22T09:30:00.000Z', lineage: IMPORTED_LINEAGE });
+    const imported = seedBackup([mixed], { time: '2026-11-22T09:30:00.000Z', lineage: IMPORTED_GENERATION });
     expect(findBackup(await readCatalog([mixed], 'prod', { signal }), 'latest').id).toBe(imported.id);
     const own = seedBackup([mixed], { time: '2026-11-22T09:00:00.000Z' });
     const both = await readCatalog([mixed], 'prod', { signal });

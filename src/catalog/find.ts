@@ -6,7 +6,7 @@ import { command } from '../util/quote.ts';
 import { DAY_MS } from '../util/units.ts';
 import { shortList } from '../util/plural.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
-import { requireLatestWithData } from './history/emptied.ts';
+import { requireLatestWithData } from './generations/emptied.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =

@@ -21,7 +21,7 @@ export function memberLabel({ id, name }: NonNullable<Manifest['member']>): stri
   return name || id;
 }
 
-/** Returns the members named by the backups of each lineage. Older manifests do not record the number of voters. */
+/** Returns the members named by the backups of each generation. Older manifests do not record the number of voters. */
 export function namedMembers(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
   const named = new Map<string, Set<string>>();
   for (const manifest of manifests) {
@@ -55,7 +55,7 @@ export function evaluateDifference(
 /**
  * Members that disagree are queried by every proof, so the newest comparison is up to date. Every backup compares their
  * revisions, even without a proof.
- * @param backups the backups of one lineage, oldest first
+ * @param backups the backups of one generation, oldest first
  */
 export function currentDisagreement(
   backups: readonly { readonly manifest: Manifest; readonly difference?: Difference | undefined }[],

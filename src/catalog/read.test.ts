@@ -1,6 +1,7 @@
+import { isAccepted } from './generations/states.ts';
 import { describe, expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
@@ -51,7 +52,7 @@ describe('the catalog', () => {
 
   test('backups are sorted oldest first, even when a restored cluster went back in revision', async () => {
     const store = memoryStore('local');
-    seedBackup([store], { time: AT_ELEVEN, revision: '3', lineage: LINEAGE_TWO });
+    seedBackup([store], { time: AT_ELEVEN, revision: '3', lineage: GENERATION_TWO });
     seedBackup([store], { time: AT_TEN, revision: '900' });
     expect((await read(store)).backups.map(({ manifest }) => manifest.revision)).toEqual(['900', '3']);
   });
@@ -351,7 +352,7 @@ describe('unexpected objects', () => {
   test('manifests do not differ just because an older release dropped `follows` or `undated` from a copy', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const imported = { name: 'a.db', sha256: 'e'.repeat(64), modified: AT_TEN, members: 1 };
-    const manifest = seedBackup([local, s3], { follows: [LINEAGE_TWO], imported: { ...imported, undated: true } });
+    const manifest = seedBackup([local, s3], { follows: [GENERATION_TWO], imported: { ...imported, undated: true } });
     setBody(local, keyOfManifest(manifest), encodeManifest({ ...manifest, follows: undefined, imported } as unknown as Manifest));
     const catalog = await read(local, s3);
     expect(catalog.backups[0]).toMatchObject({ manifest, state: 'complete' });
@@ -438,12 +439,12 @@ describe('unexpected objects', () => {
   test('an acceptance that cannot be read accepts nothing', async () => {
     const store = memoryStore('local');
     seedBackup([store], { time: AT_TEN });
-    seedBackup([store], { time: AT_ELEVEN, lineage: LINEAGE_TWO });
+    seedBackup([store], { time: AT_ELEVEN, lineage: GENERATION_TWO });
     const key = seedAcceptance([store]);
-    expect((await read(store)).generations.map(({ accepted }) => accepted)).toEqual([true, true]);
+    expect((await read(store)).generations.map(isAccepted)).toEqual([true, true]);
     setBody(store, key, 'x');
     const catalog = await read(store);
-    expect(catalog.generations.map(({ accepted }) => accepted)).toEqual([true, false]);
+    expect(catalog.generations.map(isAccepted)).toEqual([true, false]);
     expect(catalog.anomalies).toMatchObject([{ key, kind: 'unreadable-check' }]);
   });
 
@@ -452,7 +453,7 @@ describe('unexpected objects', () => {
     seedBackup([local, s3]);
     seedAcceptance([local, s3]);
     seedAcceptance([s3], { time: AT_TEN });
-    expect((await read(local, s3)).acceptances.map(({ time }) => time)).toEqual([AT_TEN, '2026-11-22T12:00:00.000Z']);
+    expect((await read(local, s3)).facts.map(({ time }) => time)).toEqual([AT_TEN, '2026-11-22T12:00:00.000Z']);
   });
 });
 
@@ -464,12 +465,12 @@ describe('the retention input', () => {
     seedCheck([local], { id: both.id, kind: 'hold', reason: 'audit' });
     const catalog = await read(local, s3);
     expect(retentionView(catalog, 's3').backups).toMatchObject([
-      { id: both.id, timeMs: Date.parse(AT_TEN), lineage: LINEAGE_ONE, verified: true, suspect: false },
+      { id: both.id, timeMs: Date.parse(AT_TEN), generationId: GENERATION_ONE, verified: true, suspect: false },
     ]);
     expect(retentionView(catalog, 'local')).toMatchObject({
       backups: [{ id: both.id }, { id: one.id, verified: false, suspect: true }],
       pins: [{ id: both.id, reason: 'held: audit' }],
-      generations: [{ lineage: LINEAGE_ONE, accepted: true }],
+      generations: [{ id: GENERATION_ONE, state: 'active' }],
     });
   });
 });

@@ -4,6 +4,8 @@ import { WardenError } from '../errors.ts';
 import { queryStores } from '../store/grace-period.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
+import { announcementsIn } from './generations/announcements.ts';
+import { decodeFact } from './generations/facts.ts';
 import { scanStore, type ScanOptions, type StoreScan } from './scan.ts';
 import { signedObjects, trustedScans } from './signing/trust.ts';
 import type { Catalog, Trust } from './types.ts';
@@ -50,7 +52,7 @@ export async function readCatalog(
       ...assembleCatalog(cluster, trustedScans(scans, cluster, trust, signed), unreachable),
       trust,
       signedObjects: signed,
-      everyRestore: scans.flatMap(({ acceptances }) => acceptances.filter(({ kind }) => kind === 'restore')),
+      everyRestore: announcementsIn(scans.flatMap(({ acceptances }) => acceptances.map(decodeFact))),
     };
   }
 

@@ -1,6 +1,6 @@
 import type { Backup, Catalog } from './types.ts';
-import { contestedIdsOf } from './history/successions.ts';
-import { currentGeneration } from './history/generations.ts';
+import { contestedIdsOf } from './generations/successions.ts';
+import { currentGeneration } from './generations/states.ts';
 import { currentDisagreement } from './majority.ts';
 
 /**
@@ -16,7 +16,7 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   const held = catalog.backups.flatMap((backup) => (backup.held === undefined ? [] : [{ id: backup.id, reason: `held: ${backup.held}` }]));
   const discontinuities = catalog.discontinuities
     .filter(({ accepted }) => !accepted)
-    .map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
+    .map(({ id, asOfMs, generationId }) => ({ id, timeMs: asOfMs, generationId }));
   return {
     backups,
     pins: [...held, ...needed, ...recoveryPins(catalog, store), ...laggingPins(catalog, store), ...divergencePins(catalog)],
@@ -29,9 +29,9 @@ function recoveryPins(catalog: Catalog, store: string): { readonly id: string; r
   const contested = contestedIdsOf(catalog);
   const undecided = catalog.backups.filter(({ manifest }) => contested.has(manifest.clusterId));
   // Backups that a superseded cluster took later must not push out its last one from before the recovery.
-  const lastCounting = catalog.generations.flatMap(({ lineage, released }) => {
-    const own = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
-    if (released || own.every(({ supersededBy }) => supersededBy === undefined)) return [];
+  const lastCounting = catalog.generations.flatMap(({ id: generationId, isReleased }) => {
+    const own = catalog.backups.filter((backup) => backup.generationId === generationId);
+    if (isReleased || own.every(({ supersededBy }) => supersededBy === undefined)) return [];
     return (
       own.findLast(
         ({ supersededBy, copies }) => supersededBy === undefined && copies.some((copy) => copy.store === store && copy.verified),
@@ -47,10 +47,10 @@ function recoveryPins(catalog: Catalog, store: string): { readonly id: string; r
 /** The backups of a lagging survivor must not push out the one with the newest data. */
 function laggingPins({ backups, generations }: Catalog, store: string): { readonly id: string; readonly reason: string }[] {
   const verified = backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.verified));
-  return generations.flatMap(({ lineage, released }) => {
-    const own = verified.filter(({ manifest, supersededBy }) => manifest.lineage === lineage && supersededBy === undefined);
+  return generations.flatMap(({ id: generationId, isReleased }) => {
+    const own = verified.filter((backup) => backup.generationId === generationId && backup.supersededBy === undefined);
     const newest = own.findLast(({ behind }) => behind === undefined);
-    if (released || newest === undefined || newest === own.at(-1)) return [];
+    if (isReleased || newest === undefined || newest === own.at(-1)) return [];
     return { id: newest.id, reason: 'the last verified backup before those of a lagging member' };
   });
 }
@@ -62,12 +62,12 @@ function divergencePins(catalog: Catalog): { readonly id: string; readonly reaso
 }
 
 export function isDataUnclear({ backups, generations }: Catalog): boolean {
-  const lineage = currentGeneration(generations)?.lineage;
-  const disagreement = currentDisagreement(backups.filter(({ manifest }) => manifest.lineage === lineage));
+  const generationId = currentGeneration(generations)?.id;
+  const disagreement = currentDisagreement(backups.filter((backup) => backup.generationId === generationId));
   return disagreement !== undefined && disagreement.wrong === undefined;
 }
 
 /** Converts one copy to the form that src/retention uses. */
-export function retentionBackup({ id, asOfMs, doubt, undated = false, manifest, suspect }: Backup, verified: boolean) {
-  return { id, timeMs: asOfMs, lineage: manifest.lineage, verified, suspect: suspect !== undefined, doubt, undated };
+export function retentionBackup({ id, asOfMs, doubt, undated = false, generationId, suspect }: Backup, verified: boolean) {
+  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated };
 }

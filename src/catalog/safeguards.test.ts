@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { seedAcceptance } from '../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
 import { twoStores } from '../../test/support/backups/two-stores.ts';
 import { pendingCopiesFor } from '../backup/transfer/missing.ts';
 import { filesKey } from '../format/object-keys.ts';
@@ -55,9 +55,9 @@ describe('retention keeps the last backup with host files', () => {
   });
 
   test('of an earlier generation, whose keys differ', async () => {
-    const other = { lineage: LINEAGE_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' };
+    const other = { lineage: GENERATION_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' };
     const { prune, on, disk } = backedUp({ files: PKI }, {}, {}, { ...other, files: PKI });
-    seedAcceptance([disk], { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'abc' });
+    seedAcceptance([disk], { kind: 'accept', lineage: GENERATION_TWO, clusterId: 'abc' });
     await prune();
     expect(on(disk)).toEqual([0, 2, 3]);
   });

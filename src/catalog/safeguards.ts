@@ -68,13 +68,13 @@ export function lastOfTheirKind(
   const present = backups.filter((backup) => !isImported(backup) && copiesOf(backup).length > 0);
   const filesOf = (backup: Backup): Manifest['files'] =>
     copiesOf(backup).some(({ files }) => files !== 'missing') ? backup.manifest.files : undefined;
-  return generations.flatMap(({ lineage, released }) => {
+  return generations.flatMap(({ id: generationId, isReleased }) => {
     // Another cluster has other keys, unless an operator has released this one.
-    const counted = present.filter(({ manifest }) => released || manifest.lineage === lineage);
+    const counted = present.filter((backup) => isReleased || backup.generationId === generationId);
     const verified = counted.filter((backup) => copiesOf(backup).some((copy) => copy.verified));
     const lastWith = (has: (backup: Backup) => boolean): Backup | undefined => {
       const last = verified.findLast(has) ?? counted.findLast(has);
-      return last?.manifest.lineage === lineage && last !== verified.at(-1) ? last : undefined;
+      return last?.generationId === generationId && last !== verified.at(-1) ? last : undefined;
     };
     const paths = new Set(counted.flatMap(({ manifest: { files } }) => [...(files?.caKeys ?? []), ...(files?.paths ?? [])]));
     const keys = new Set(counted.flatMap(({ manifest }) => manifest.files?.caKeys ?? []));

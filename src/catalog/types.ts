@@ -1,11 +1,13 @@
-import { IMPORTED_LINEAGE } from '../format/ids.ts';
+import { IMPORTED_GENERATION } from '../format/ids.ts';
+import type { GenerationFact } from './generations/facts.ts';
+import type { Discontinuity, Generation, Owner } from './generations/types.ts';
 import type { TimeUncertainty } from './history/time-uncertainty.ts';
 import type { Difference } from './majority.ts';
-import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
+import type { StoredCheck, Manifest, Proof } from '../format/types.ts';
 
 /** Snapshots imported from other tools do not count for schedules, backup ages and generations. */
-export function isImported({ manifest }: Pick<Backup, 'manifest'>): boolean {
-  return manifest.lineage === IMPORTED_LINEAGE;
+export function isImported({ generationId }: Pick<Backup, 'generationId'>): boolean {
+  return generationId === IMPORTED_GENERATION;
 }
 
 /** Members have confirmed the data, and at least one copy is still intact. */
@@ -32,6 +34,8 @@ export interface Copy {
 export interface Backup {
   readonly id: string;
   readonly cluster: string;
+  /** The generation that the backup belongs to. Manifests and JSON call it `lineage`. */
+  readonly generationId: string;
   /** The start time of the backup, by the clock of the host that took it. For imported backups, see src/catalog/history/import-times.ts. */
   readonly timeMs: number;
   /** It is unknown when this imported snapshot was taken, so `timeMs` is meaningless. */
@@ -40,7 +44,7 @@ export interface Backup {
   readonly asOfMs: number;
   /** The uncertainty of a timestamp that contradicts the content of other backups. The name `doubt` is part of the JSON output. */
   readonly doubt?: TimeUncertainty | undefined;
-  /** The manifest from the first store that has a readable one. src/catalog/history/discontinuities.ts may correct the lineage. */
+  /** The manifest from the first store that has a readable one. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
   /** `complete`: the backup is on all intended stores that were queried, except `pruned`. `damaged`: no store has an intact copy. */
@@ -105,28 +109,6 @@ export interface Anomaly {
   readonly modified: Date;
 }
 
-export interface Generation {
-  readonly lineage: string;
-  readonly clusterId: string;
-  readonly firstId: string;
-  readonly accepted: boolean;
-  /** Retention no longer protects the newest verified backup of this generation. */
-  readonly released: boolean;
-  /** A later generation may actually be older: the timestamps are uncertain, and no manifest records the order. */
-  readonly orderUnknown?: true;
-  /** See src/catalog/history/clones.ts. A clone is not accepted, and is listed before the cluster's own generations. */
-  readonly clone?: true;
-}
-
-/** See src/catalog/history/discontinuities.ts. */
-export interface Discontinuity {
-  readonly id: string;
-  readonly lineage: string;
-  readonly asOfMs: number;
-  /** An operator has accepted this backup, or a later generation. */
-  readonly accepted: boolean;
-}
-
 /** An etcd-warden object whose backup has no manifest on this store, possibly left behind by a crash. */
 export interface Leftover {
   readonly store: string;
@@ -159,14 +141,16 @@ export interface Catalog {
   readonly cluster: string;
   /** Sorted by the age of the data, oldest first. */
   readonly backups: readonly Backup[];
+  /** src/catalog/generations/generations.ts explains these, the owner and the facts. */
   readonly generations: readonly Generation[];
-  /** The lineage of the cluster that this process works for; undefined if it has none. Absent if the current one is assumed. */
-  readonly running?: { readonly lineage: string | undefined };
+  /** The cluster that this process works for. */
+  readonly owner: Owner;
   readonly discontinuities: readonly Discontinuity[];
-  readonly acceptances: readonly Acceptance[];
+  /** What the stores record about generations, oldest first. */
+  readonly facts: readonly GenerationFact[];
   readonly anomalies: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];
-  /** Do not prune while any store is unreachable, because it may have holds and acceptances. */
+  /** Do not prune while any store is unreachable, because it may have holds and facts. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];
   /** Absent if no store is known to expire objects. */
   readonly expiries?: readonly StoreExpiry[];
@@ -177,10 +161,5 @@ export interface Catalog {
   /** Set with `trust`: the SHA-256 digests of signed objects other than manifests, such as key indexes. */
   readonly signedObjects?: ReadonlySet<string>;
   /** Set with `trust`: all restore records, including those without a trusted signature. They are used for warnings. */
-  readonly everyRestore?: readonly Acceptance[];
-}
-
-/** Returns all IDs that etcd has assigned to the cluster, as recorded by backups and restores. */
-export function clusterIdsOf({ backups, acceptances }: Pick<Catalog, 'backups' | 'acceptances'>): readonly string[] {
-  return [...new Set([...backups.map(({ manifest }) => manifest.clusterId), ...acceptances.map(({ clusterId }) => clusterId)])];
+  readonly everyRestore?: readonly GenerationFact[];
 }

@@ -16,8 +16,8 @@ export interface Gap {
 }
 
 export interface ChangesSinceOptions {
-  /** The lineages of the cluster, oldest first. */
-  readonly lineages: readonly string[];
+  /** The generations of the cluster, oldest first. */
+  readonly generationIds: readonly string[];
   /** Undefined: all changes. */
   readonly sinceMs: number | undefined;
 }
@@ -25,13 +25,13 @@ export interface ChangesSinceOptions {
 /** @param keep as in `readDatedChanges`; it is also called for some changes before the given time */
 export async function* readChangesSince<Kept>(
   segments: readonly StoredSegment[],
-  { lineages, sinceMs }: ChangesSinceOptions,
+  { generationIds, sinceMs }: ChangesSinceOptions,
   readOptions: ReadSegmentOptions,
   keep: (revision: Revision, record: KeyValue) => Kept | undefined,
   onGap: (gap: Gap) => void,
 ): AsyncGenerator<Dated<Kept>> {
   let last: bigint | undefined;
-  for (const own of inOrder(segments, lineages, sinceMs)) {
+  for (const own of inOrder(segments, generationIds, sinceMs)) {
     if (last !== undefined) onGap({ after: last, before: own[0]!.first, reason: 'other-history' });
     const found = readDatedChanges(own, readOptions, keep, (after, before, reason) =>
       onGap({ after, before, reason: reason ?? 'not-recorded' }),
@@ -42,8 +42,11 @@ export async function* readChangesSince<Kept>(
 }
 
 /** Groups the segments by history, oldest history first. A segment is stored after its last change. */
-function inOrder(segments: readonly StoredSegment[], lineages: readonly string[], sinceMs: number | undefined): StoredSegment[][] {
+function inOrder(segments: readonly StoredSegment[], generationIds: readonly string[], sinceMs: number | undefined): StoredSegment[][] {
   const wanted = segments.filter(({ storedMs }) => sinceMs === undefined || storedMs >= sinceMs - CLOCK_SKEW_MS);
-  const position = (lineage: string): number => (lineages.includes(lineage) ? lineages.indexOf(lineage) : lineages.length);
-  return [...Map.groupBy(wanted, ({ lineage }) => lineage)].toSorted(([a], [b]) => position(a) - position(b)).map(([, own]) => own);
+  const position = (generationId: string): number =>
+    generationIds.includes(generationId) ? generationIds.indexOf(generationId) : generationIds.length;
+  return [...Map.groupBy(wanted, ({ generationId }) => generationId)]
+    .toSorted(([a], [b]) => position(a) - position(b))
+    .map(([, own]) => own);
 }

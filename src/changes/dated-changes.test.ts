@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { LINEAGE_ONE } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { writeSegment } from '../../test/support/backups/change-log.ts';
 import { saltOf } from '../catalog/history/fingerprints.ts';
@@ -27,7 +27,7 @@ test('reports a segment that continues a different history, although no revision
       ...(before === undefined ? [] : [encodeEarlier(tail.records)]),
       ...records.map(({ key, value }) => encodeRecord(key, value)),
     ];
-    const { key, body } = writeSegment({ cluster: 'prod', lineage: LINEAGE_ONE, first, last, entries, records: records.length });
+    const { key, body } = writeSegment({ cluster: 'prod', lineage: GENERATION_ONE, first, last, entries, records: records.length });
     store.objects.set(key, { body, modified: new Date(Number(last)) });
   };
   put(11n, 20n, 'first', undefined);

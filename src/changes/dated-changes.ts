@@ -21,7 +21,7 @@ export interface Dated<Kept> {
 const MAX_UNDATED_CHANGES = 20_000;
 
 /**
- * @param segments of one lineage. When a contiguous range of revisions ends, reading continues with the next range
+ * @param segments of one generation. When a contiguous range of revisions ends, reading continues with the next range
  * @param keep is called once per change, with views, and returns the part to keep
  * @param onGap is called with the last revision before a gap and the first one after it. If they are adjacent, a
  *   different history follows

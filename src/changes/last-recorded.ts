@@ -14,7 +14,7 @@ import { readStoredChanges, type StoredSegment } from './segments/stored-segment
 import { Tail } from './segments/tail.ts';
 
 export interface LastRecorded {
-  readonly lineage: string;
+  readonly generationId: string;
   readonly revision: bigint;
   /** Fingerprints, which are comparable only with fingerprints of the same salt. */
   readonly records: readonly string[];
@@ -44,14 +44,14 @@ export async function readLastRecorded(
 async function readLastLocal(config: Config, cluster: ClusterConfig): Promise<LastRecorded | undefined> {
   const {
     clusterId = '',
-    lineage,
+    generationId,
     recorded = 0n,
     records = [],
     ended,
   } = (await readRecordingState(changesDirectory(config, cluster))) ?? {};
   const salt = saltOf({ cluster: cluster.name, clusterId: ended?.clusterId ?? clusterId });
-  if (ended !== undefined) return { lineage: ended.lineage, revision: ended.recorded, records: ended.records, salt, ended: true };
-  return lineage === undefined || records.length === 0 ? undefined : { lineage, revision: recorded, records, salt, ended: false };
+  if (ended !== undefined) return { generationId: ended.generationId, revision: ended.recorded, records: ended.records, salt, ended: true };
+  return generationId === undefined || records.length === 0 ? undefined : { generationId, revision: recorded, records, salt, ended: false };
 }
 
 /** Returns undefined if there is no change log, or if this host cannot read it. */
@@ -67,7 +67,7 @@ async function readLastStored(
       const newest = segments.reduce<StoredSegment | undefined>((a, b) => (a === undefined || b.storedMs >= a.storedMs ? b : a), undefined);
       if (newest === undefined || newest.bytes > MAX_SEGMENT_BYTES) return undefined;
       const tail = await readTail([newest], { stores: all, identities: await loadIdentities(cluster), signal });
-      return { lineage: newest.lineage, revision: newest.last, ...tail, ended: false };
+      return { generationId: newest.generationId, revision: newest.last, ...tail, ended: false };
     });
   } catch (error) {
     logger.debug({ error: asError(error) }, 'cannot read the end of the change log, so the backup is not compared with it');

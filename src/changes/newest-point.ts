@@ -20,9 +20,9 @@ export function newestBackupOf({ backups }: Pick<Catalog, 'backups'>, clusterId:
 }
 
 /** Returns this backup with all of the change log that continues it. */
-export function newestPointAfter({ id, manifest }: Backup, segments: readonly Segment[]): NewestPoint {
+export function newestPointAfter({ id, generationId, manifest }: Backup, segments: readonly Segment[]): NewestPoint {
   const own = BigInt(manifest.revision);
-  const ranges = coverage(segments.filter(({ lineage }) => lineage === manifest.lineage));
+  const ranges = coverage(segments.filter((segment) => segment.generationId === generationId));
   const continuing = ranges.find(({ first, last }) => first <= own + 1n && last > own);
   if (continuing === undefined) return { backupId: id, revision: manifest.revision, args: [id] };
   const revision = String(continuing.last);

@@ -13,9 +13,9 @@ const UPLOAD_SPREAD_MS = 60_000;
 export function pendingSegmentsFor(catalog: Catalog, changes: ClusterChanges | undefined, store: string, nowMs: number): StoredSegment[] {
   if (changes?.recordedTo?.includes(store) !== true) return [];
   const damaged = new Set(changes.damaged?.filter(({ stores }) => stores.includes(store)).map(({ key }) => key));
-  const lineages = Map.groupBy(changes.segments, ({ lineage }) => lineage);
+  const generationIds = Map.groupBy(changes.segments, ({ generationId }) => generationId);
 
-  const lacking = [...lineages.values()].flatMap((segments) => {
+  const lacking = [...generationIds.values()].flatMap((segments) => {
     const own = coverage(segments.filter(({ stores }) => stores.includes(store)));
     // The recorder uploads in order, so only segments after the store's last one can be on their way.
     const isOnItsWay = ({ key, last, storedMs }: StoredSegment): boolean =>

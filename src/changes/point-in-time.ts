@@ -23,7 +23,7 @@ export interface RestorePath<B, S> {
 /**
  * Finds the newest backup up to this revision whose change log is complete. A later backup may have the revision in its
  * history, but it lacks the leases that have expired since.
- * @param bases of the same lineage as the segments; later backups are preferred
+ * @param bases of the same generation as the segments; later backups are preferred
  */
 export function findRestorePath<B extends Base, S extends RevisionRange>(
   revision: bigint,

@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { changesRoot } from '../config/scratch-directory.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
+import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-names.ts';
 import { replaceSmallFile } from '../store/local/small-file.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
 
@@ -21,7 +22,7 @@ export interface RecordingState {
   /** In hexadecimal. */
   readonly clusterId: string;
   /** Undefined until there is a backup to which the changes belong. */
-  readonly lineage: string | undefined;
+  readonly generationId: string | undefined;
   /** The last revision that is on disk or in a store. */
   readonly recorded: bigint;
   /** The raft term and index never decrease within one history. */
@@ -38,7 +39,7 @@ export interface RecordingState {
 
 export interface EndedHistory {
   readonly clusterId: string;
-  readonly lineage: string;
+  readonly generationId: string;
   readonly recorded: bigint;
   readonly records: readonly string[];
 }
@@ -50,6 +51,11 @@ export function changesDirectory(
   return join(changesRoot({ stateDir }, { changes }), name);
 }
 
+interface StoredState extends WithStoredNames<Omit<RecordingState, 'ended'>> {
+  readonly schema: number;
+  readonly ended?: WithStoredNames<EndedHistory> | undefined;
+}
+
 const SCHEMA = 1;
 const BIGINT_FIELDS = new Set(['recorded', 'term', 'index', 'authRevision', 'from']);
 
@@ -57,16 +63,16 @@ const BIGINT_FIELDS = new Set(['recorded', 'term', 'index', 'authRevision', 'fro
 export async function readRecordingState(directory: string): Promise<RecordingState | undefined> {
   try {
     const text = await readFile(join(directory, 'state.json'), 'utf8');
-    const value = JSON.parse(text, (key, each: unknown) => (BIGINT_FIELDS.has(key) && typeof each === 'string' ? BigInt(each) : each)) as
-      | (RecordingState & { readonly schema: number })
-      | null;
+    const value = JSON.parse(text, (key, each: unknown) =>
+      BIGINT_FIELDS.has(key) && typeof each === 'string' ? BigInt(each) : each,
+    ) as StoredState | null;
     const isUsable =
       value?.schema === SCHEMA &&
       typeof value.clusterId === 'string' &&
       [value.recorded, value.term, value.index].every((each) => typeof each === 'bigint');
     if (!isUsable) return undefined;
     const { clusterId, lineage, recorded, term, index, authRevision, need, records, ended } = value;
-    return { clusterId, lineage, recorded, term, index, authRevision, need, records, ended };
+    return { clusterId, generationId: lineage, recorded, term, index, authRevision, need, records, ended: ended && fromStoredNames(ended) };
   } catch {
     return undefined;
   }
@@ -74,6 +80,7 @@ export async function readRecordingState(directory: string): Promise<RecordingSt
 
 /** @throws the file system error */
 export async function writeRecordingState(directory: string, state: RecordingState): Promise<void> {
-  const text = JSON.stringify({ schema: SCHEMA, ...state }, (_, each: unknown) => (typeof each === 'bigint' ? String(each) : each));
+  const stored: StoredState = { schema: SCHEMA, ...toStoredNames(state), ended: state.ended && toStoredNames(state.ended) };
+  const text = JSON.stringify(stored, (_, each: unknown) => (typeof each === 'bigint' ? String(each) : each));
   await replaceSmallFile(join(directory, 'state.json'), `${text}\n`, { synced: true });
 }

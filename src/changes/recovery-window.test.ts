@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { LINEAGE_ONE, LINEAGE_TWO } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO } from '../../test/support/backups/manifests.ts';
 import { catalogWith, HOUR, hourly, segment, START, steady } from '../../test/support/backups/timelines.ts';
 import { dataTimeMs, recoveryWindow } from './recovery-window.ts';
 
@@ -7,8 +7,8 @@ describe('the recovery window', () => {
   test('starts with the oldest backup that has changes, and ends with the last change', () => {
     const window = recoveryWindow(catalogWith(steady(3)), hourly(24, 70))!;
     expect(window).toEqual({
-      first: { lineage: LINEAGE_ONE, revision: 340n, timeMs: START + 24 * HOUR },
-      last: { lineage: LINEAGE_ONE, revision: 800n, timeMs: START + 70 * HOUR },
+      first: { generationId: GENERATION_ONE, revision: 340n, timeMs: START + 24 * HOUR },
+      last: { generationId: GENERATION_ONE, revision: 800n, timeMs: START + 70 * HOUR },
       gaps: [],
     });
   });
@@ -18,8 +18,8 @@ describe('the recovery window', () => {
     const window = recoveryWindow(catalogWith(backups), [...hourly(0, 10), ...hourly(14, 48)])!;
     expect(window.gaps).toEqual([
       {
-        after: { lineage: LINEAGE_ONE, revision: 200n, timeMs: START + 10 * HOUR },
-        before: { lineage: LINEAGE_ONE, revision: 280n, timeMs: START + 18 * HOUR },
+        after: { generationId: GENERATION_ONE, revision: 200n, timeMs: START + 10 * HOUR },
+        before: { generationId: GENERATION_ONE, revision: 280n, timeMs: START + 18 * HOUR },
         reason: 'compacted',
       },
     ]);
@@ -31,9 +31,9 @@ describe('the recovery window', () => {
   });
 
   test('continues after a restore of the cluster', () => {
-    const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, lineage: LINEAGE_TWO }]);
-    const window = recoveryWindow(catalog, [...hourly(0, 24), segment(31, 51, 60, LINEAGE_TWO)])!;
-    expect(window.last).toMatchObject({ lineage: LINEAGE_TWO, revision: 60n });
+    const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, generationId: GENERATION_TWO }]);
+    const window = recoveryWindow(catalog, [...hourly(0, 24), segment(31, 51, 60, GENERATION_TWO)])!;
+    expect(window.last).toMatchObject({ generationId: GENERATION_TWO, revision: 60n });
     expect(window.gaps).toMatchObject([{ after: { revision: 340n }, before: { revision: 50n }, reason: 'other-history' }]);
   });
 

@@ -7,7 +7,7 @@ import { compareBigints, partitionPoint } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
 export interface TimedRevision {
-  readonly lineage: string;
+  readonly generationId: string;
   readonly revision: bigint;
   /** The cluster had reached this revision by this time, in milliseconds since the epoch. */
   readonly timeMs: number;
@@ -34,16 +34,18 @@ export interface RecoveryWindow {
 }
 
 type Listed = Pick<Catalog, 'backups' | 'generations'>;
-type ListedSegment = Pick<Segment, 'lineage' | 'first' | 'last' | 'storedMs'>;
+type ListedSegment = Pick<Segment, 'generationId' | 'first' | 'last' | 'storedMs'>;
 
 /** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
-  const all = generations.flatMap(({ lineage }) => {
-    const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup) && backup.supersededBy === undefined);
+  const all = generations.flatMap(({ id: generationId }) => {
+    const own = backups.filter(
+      (backup) => backup.generationId === generationId && !isImported(backup) && backup.supersededBy === undefined,
+    );
     return restorableRangesOf(
-      lineage,
+      generationId,
       own,
-      segments.filter((segment) => segment.lineage === lineage),
+      segments.filter((segment) => segment.generationId === generationId),
     );
   });
   // Old backups that the retention rules keep are isolated points in time before the window.
@@ -59,7 +61,7 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
     gaps: ranges.slice(1).map((next, index): RecoveryGap => {
       const { last: after } = ranges[index]!;
       // In a different history, only the oldest backup has a known time.
-      return after.lineage === next.first.lineage
+      return after.generationId === next.first.generationId
         ? { after, before: next.first, reason: 'compacted' }
         : { after, before: next.dated, reason: 'other-history' };
     }),
@@ -76,7 +78,7 @@ interface RestorableRange {
   readonly recorded: boolean;
 }
 
-function restorableRangesOf(lineage: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
+function restorableRangesOf(generationId: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
   const bases = backups.filter(isBase).map(({ manifest }) => ({ revision: BigInt(manifest.revision), first: firstRevision(manifest) }));
   const covered = coverage(segments);
   const reaches = bases.map(({ revision, first }) => {
@@ -90,7 +92,7 @@ function restorableRangesOf(lineage: string, backups: readonly Backup[], segment
   return coverage(reaches).map((range: RevisionRange) => {
     const inside = reaches.filter(({ revision }) => revision >= range.first && revision <= range.last);
     const oldest = inside.reduce((least, { revision }) => (revision < least ? revision : least), range.last);
-    const point = (revision: bigint, timeMs: number): TimedRevision => ({ lineage, revision, timeMs });
+    const point = (revision: bigint, timeMs: number): TimedRevision => ({ generationId, revision, timeMs });
     return {
       first: point(range.first, clock.reachedMs(range.first)),
       dated: point(oldest, clock.reachedMs(oldest)),
@@ -125,15 +127,15 @@ export interface RevisionClock {
  * @returns the last time at which the cluster is known to have had this data, in ms since the epoch
  */
 export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalog, segments: readonly Segment[]): number {
-  const { lineage } = backup.manifest;
+  const { generationId } = backup;
   if (isImported(backup) || revision === BigInt(backup.manifest.revision)) return backup.asOfMs;
   return revisionClock(
-    backups.filter(({ manifest }) => manifest.lineage === lineage),
-    segments.filter((segment) => segment.lineage === lineage),
+    backups.filter((backup) => backup.generationId === generationId),
+    segments.filter((segment) => segment.generationId === generationId),
   ).reachedMs(revision);
 }
 
-/** @param backups of one lineage, as are `segments` */
+/** @param backups of one generation, as are `segments` */
 export function revisionClock(
   backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
   segments: readonly Pick<Segment, 'last' | 'storedMs'>[],
@@ -175,6 +177,6 @@ export function windowJson({ first, last, gaps }: RecoveryWindow) {
 
 export type RecoveryWindowJson = ReturnType<typeof windowJson>;
 
-function recoveryPointJson({ lineage, revision, timeMs }: TimedRevision) {
-  return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage };
+function recoveryPointJson({ generationId, revision, timeMs }: TimedRevision) {
+  return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage: generationId };
 }

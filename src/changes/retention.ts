@@ -2,15 +2,16 @@
  * Retention for the change log. A backup is kept as long as a point in the recovery window needs it, and segments are
  * removed when no such point does.
  */
+import { isIdentifiedAs } from '../catalog/generations/owner.ts';
 import { type Catalog, isImported } from '../catalog/types.ts';
 import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
 import { periodStart } from '../retention/period.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
-import { contestedIdsOf } from '../catalog/history/successions.ts';
-import { foreignBackups } from '../catalog/history/running.ts';
+import { contestedIdsOf } from '../catalog/generations/successions.ts';
+import { foreignBackups } from '../catalog/generations/foreign.ts';
 
-type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'> & { readonly stores?: readonly string[] };
+type ListedSegment = Pick<Segment, 'key' | 'generationId' | 'first' | 'last' | 'storedMs'> & { readonly stores?: readonly string[] };
 
 export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
@@ -45,13 +46,15 @@ export function neededBackups(
   { forLaterWindows = false }: { readonly forLaterWindows?: boolean } = {},
 ): readonly { readonly id: string; readonly reason: string }[] {
   const stepMs = forLaterWindows && keepMs !== undefined ? keepMs / 2 : Infinity;
-  const lineages = new Set((unknownOn === undefined ? segments : catalog.generations).map(({ lineage }) => lineage));
-  return [...lineages].flatMap((lineage) => {
-    const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
+  const generationIds = new Set(
+    unknownOn === undefined ? segments.map(({ generationId }) => generationId) : catalog.generations.map(({ id }) => id),
+  );
+  return [...generationIds].flatMap((generationId) => {
+    const since = windowStart(catalog, segments, generationId, keepMs, nowMs);
     if (since === undefined) return [];
-    const recorded = segments.filter((segment) => segment.lineage === lineage);
+    const recorded = segments.filter((segment) => segment.generationId === generationId);
     const ranges = unknownOn === undefined ? coverage(recorded) : [ALL_REVISIONS];
-    const bases = basesOn(catalog, store, lineage);
+    const bases = basesOn(catalog, store, generationId);
     // After a hole in its own change log, the store needs a base that the others do not.
     const own = coverage(recorded.filter(({ stores }) => stores?.includes(store)));
     const needed = new Set([...neededBases(bases, ranges, since, stepMs), ...neededBases(bases, own, since)]);
@@ -66,10 +69,10 @@ export function neededBackups(
  * which is then the base for the changes after it.
  */
 export function possibleBases(catalog: Catalog, store: string, keepMs: number | undefined, nowMs: number): string[] {
-  return catalog.generations.flatMap(({ lineage }) => {
-    const since = windowStart(catalog, [], lineage, keepMs, nowMs);
+  return catalog.generations.flatMap(({ id: generationId }) => {
+    const since = windowStart(catalog, [], generationId, keepMs, nowMs);
     if (since === undefined) return [];
-    const bases = basesOn(catalog, store, lineage);
+    const bases = basesOn(catalog, store, generationId);
     const first = bases.findLast(({ good, revision }) => good && revision <= since)?.revision ?? 0n;
     return bases.flatMap(({ id, revision }) => (revision < first ? [] : id));
   });
@@ -86,19 +89,19 @@ export function obsoleteSegments<S extends ListedSegment>(
   nowMs: number,
 ): S[] {
   if (keepMs === undefined || contestedIdsOf(catalog).size > 0) return [];
-  const foreign = new Set(foreignBackups(catalog, nowMs).map(({ lineage }) => lineage));
-  return [...Map.groupBy(segments, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
-    if (foreign.has(lineage)) return [];
-    const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
+  const foreign = new Set(foreignBackups(catalog, nowMs).map(({ generationId }) => generationId));
+  return [...Map.groupBy(segments, ({ generationId }) => generationId)].flatMap(([generationId, own]) => {
+    if (foreign.has(generationId)) return [];
+    const since = windowStart(catalog, segments, generationId, keepMs, nowMs);
     const ranges = coverage(own);
-    const bases = stores.flatMap((store) => basesOn(catalog, store, lineage));
+    const bases = stores.flatMap((store) => basesOn(catalog, store, generationId));
     const newestGood = bases.filter(({ good }) => good).reduce((most, { revision }) => (revision > most ? revision : most), -1n);
-    if (since === undefined && isAbandoned(catalog, lineage)) {
+    if (since === undefined && isAbandoned(catalog, generationId)) {
       const startMs = startOf(catalog, segments, keepMs, nowMs);
       return own.filter(({ storedMs }) => storedMs < startMs);
     }
     const needed = stores.flatMap((store) => {
-      const here = basesOn(catalog, store, lineage);
+      const here = basesOn(catalog, store, generationId);
       const ids = neededBases(here, ranges, since ?? newestGood);
       return here.filter(({ id }) => ids.has(id));
     });
@@ -131,11 +134,11 @@ export function obsoleteDamagedSegments<S extends ListedSegment>(
   return obsoleteSegments(catalog, stores, asIfIntact, nowMs).filter((segment) => damaged.has(segment));
 }
 
-function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBackup[] {
+function basesOn({ backups }: Catalog, store: string, generationId: string): BaseBackup[] {
   return backups.flatMap((backup) => {
     const { id, manifest, copies, suspect, asOfMs: timeMs } = backup;
     const copy = copies.find((each) => each.store === store);
-    if (manifest.lineage !== lineage || isImported(backup) || copy?.manifest !== 'present' || copy.data !== 'present') return [];
+    if (backup.generationId !== generationId || isImported(backup) || copy?.manifest !== 'present' || copy.data !== 'present') return [];
     const good = isBase({ suspect, copies: [copy] });
     return [{ id, revision: BigInt(manifest.revision), first: firstRevision(manifest), good, timeMs }];
   });
@@ -149,19 +152,19 @@ function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBack
 export function windowStart(
   catalog: Catalog,
   segments: readonly ListedSegment[],
-  lineage: string,
+  generationId: string,
   keepMs: number | undefined,
   nowMs: number,
 ): bigint | undefined {
   if (keepMs === undefined) return 0n;
   const { backups, generations } = catalog;
   const startMs = startOf(catalog, segments, keepMs, nowMs) - CLOCK_SKEW_MS;
-  const later = generations.slice(generations.findIndex((each) => each.lineage === lineage) + 1).map((each) => each.lineage);
+  const later = generations.slice(generations.findIndex(({ id }) => id === generationId) + 1).map(({ id }) => id);
   const isReplaced = backups.some(
-    (backup) => later.includes(backup.manifest.lineage) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
+    (backup) => later.includes(backup.generationId) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
   );
-  if (isReplaced && catalog.running?.lineage !== lineage) return undefined;
-  const own = backups.filter(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+  if (isReplaced && !isIdentifiedAs(catalog.owner, generationId)) return undefined;
+  const own = backups.filter((backup) => backup.generationId === generationId && backup.suspect === undefined);
   return revisionClock(own, []).at(startMs) ?? 0n;
 }
 
@@ -172,9 +175,9 @@ function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepM
 }
 
 /** Whether no backup of this history is left, or an operator has released it. */
-function isAbandoned({ generations, anomalies }: Catalog, lineage: string): boolean {
-  const generation = generations.find((each) => each.lineage === lineage);
+function isAbandoned({ generations, anomalies }: Catalog, generationId: string): boolean {
+  const generation = generations.find(({ id }) => id === generationId);
   // Its backups may exist, but be written by a newer version or not be signed yet.
   const isUncertain = anomalies.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
-  return generation === undefined ? !isUncertain : generation.released;
+  return generation === undefined ? !isUncertain : generation.isReleased;
 }

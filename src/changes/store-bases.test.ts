@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { keyOfData, keyOfManifest } from '../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, seededBytes } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, seededBytes } from '../../test/support/backups/manifests.ts';
 import { twoStores } from '../../test/support/backups/two-stores.ts';
 import type { MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { limitsOf } from '../backup/inventory/limits.ts';
@@ -45,7 +45,7 @@ function recording(rules: Parameters<typeof twoStores>[1], keepHours: number) {
       });
       if (!gap && manifests.length > 1) {
         recorded.push({ first: last - 9n, last });
-        const key = segmentKey('prod', { lineage: LINEAGE_ONE, first: last - 9n, last, encrypted: false }, random);
+        const key = segmentKey('prod', { generationId: GENERATION_ONE, first: last - 9n, last, encrypted: false }, random);
         queued.push(...(lost ? up : stores).map((store): [MemoryStore, string] => [store, key]));
       }
       for (const [store, key] of queued) if (up.includes(store)) store.objects.set(key, { body: Buffer.alloc(1), modified: context.now() });

@@ -10,9 +10,9 @@ import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClo
 import { type KeptChanges, windowStart } from './retention.ts';
 import { coverage, type RevisionRange } from './segments/segments.ts';
 
-/** The recorded part of one lineage. */
+/** The recorded part of one generation. */
 interface History {
-  readonly lineage: string;
+  readonly generationId: string;
   readonly segments: KeptChanges['segments'];
   readonly bases: readonly (BaseBackup & { readonly backup: Backup })[];
   /** The first revision that every store must be able to restore. */
@@ -43,9 +43,7 @@ export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefin
 function withNextBases(backups: readonly Backup[], { baseStores = [], holders = [], keepMs }: KeptChanges): readonly Backup[] {
   const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && isBase(backup));
   if (newest === undefined || keepMs === undefined || baseStores.length === 0) return backups;
-  const recent = backups.filter(
-    ({ manifest, asOfMs }) => manifest.lineage === newest.manifest.lineage && newest.asOfMs - asOfMs < keepMs / 2,
-  );
+  const recent = backups.filter((backup) => backup.generationId === newest.generationId && newest.asOfMs - backup.asOfMs < keepMs / 2);
   const provided = new Set(recent.flatMap((backup) => [...sourcesOf(backup), ...(backup.baseFor ?? [])]));
   const nextBaseFor = baseStores.filter((store) => holders.includes(store) && !provided.has(store));
   if (nextBaseFor.length === 0) return backups;
@@ -62,8 +60,8 @@ export function promisedWindow(catalog: Catalog, changes: KeptChanges, nowMs: nu
   const { holders = [] } = changes;
   if (holders.every((store) => shapeOf(windowOf((backup) => sourcesOf(backup).includes(store))) === shapeOf(whole))) return whole;
   const histories = historiesOf(catalog, changes, nowMs);
-  return windowOf(({ manifest }) =>
-    histories.every(({ lineage, from }) => manifest.lineage !== lineage || BigInt(manifest.revision) >= from),
+  return windowOf((backup) =>
+    histories.every(({ generationId, from }) => backup.generationId !== generationId || BigInt(backup.manifest.revision) >= from),
   );
 }
 
@@ -86,15 +84,15 @@ export function lackingChanges(catalog: Catalog, changes: KeptChanges, nowMs: nu
 }
 
 function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, nowMs: number): History[] {
-  return [...Map.groupBy(all, ({ lineage }) => lineage)].flatMap(([lineage, segments]) => {
+  return [...Map.groupBy(all, ({ generationId }) => generationId)].flatMap(([generationId, segments]) => {
     const bases = catalog.backups.flatMap((backup) => {
       const { id, manifest, supersededBy, asOfMs: timeMs } = backup;
-      if (manifest.lineage !== lineage || isImported(backup) || supersededBy !== undefined || !isBase(backup)) return [];
+      if (backup.generationId !== generationId || isImported(backup) || supersededBy !== undefined || !isBase(backup)) return [];
       return { id, backup, revision: BigInt(manifest.revision), first: firstRevision(manifest), good: true, timeMs };
     });
-    const isReleased = catalog.generations.some((each) => each.lineage === lineage && each.released);
+    const isReleased = catalog.generations.some((each) => each.id === generationId && each.isReleased);
     // Of a history that ended before the window, retention keeps the last backup and the changes after it.
-    const kept = windowStart(catalog, all, lineage, keepMs, nowMs) ?? (isReleased ? undefined : bases.at(-1)?.revision);
+    const kept = windowStart(catalog, all, generationId, keepMs, nowMs) ?? (isReleased ? undefined : bases.at(-1)?.revision);
     if (kept === undefined) return [];
     // Retention's margin for wrong clocks grows when backups are pruned, which would bring some of them back.
     const clock = revisionClock(
@@ -105,7 +103,7 @@ function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, n
     const since = exact > kept ? exact : kept;
     const range = coverage(segments).find(({ first, last }) => first - 1n <= since && since <= last);
     const base = range && bases.findLast(({ revision }) => range.first - 1n <= revision && revision <= since);
-    return { lineage, segments, bases, from: base?.revision ?? since };
+    return { generationId, segments, bases, from: base?.revision ?? since };
   });
 }
 

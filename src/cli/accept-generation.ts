@@ -7,8 +7,9 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
-import { writeAcceptance } from '../catalog/facts.ts';
-import type { Generation } from '../catalog/types.ts';
+import { isAccepted } from '../catalog/generations/states.ts';
+import { writeGenerationFact } from '../catalog/facts.ts';
+import type { Generation } from '../catalog/generations/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { acceptWith } from './acceptance.ts';
@@ -34,12 +35,12 @@ export function acceptGeneration(
     const hasNamedEndpoints = loaded.origins[`clusters.${settings?.name}.endpoints`]?.kind !== 'default';
     const plan = await planAcceptance({ stores, settings, catalog, hasNamedEndpoints, reason: options.reason }, context);
     const generation = newestGenerationOf(catalog);
-    const json = { cluster, lineage: generation.lineage, clusterId: generation.clusterId, accepted: true };
+    const json = { cluster, lineage: generation.id, clusterId: generation.clusterId, accepted: true };
     if (plan.kind === 'nothing') return { json: { ...json, stores: [] }, text: alreadyAcceptedText(generation, plan.probeFailure) };
 
-    const ofRunning = plan.kind === 'running' ? { accepted: generation.accepted, next: plan.next } : {};
+    const ofRunning = plan.kind === 'running' ? { accepted: isAccepted(generation), next: plan.next } : {};
     return acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
-      const outcomes = await writeAcceptance(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
+      const outcomes = await writeGenerationFact(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
       return factResult(fields, summaryOf(plan, generation), outcomes);
     });
   });
@@ -55,7 +56,7 @@ export async function showLossOfFlag(invocation: Invocation, settings: ClusterCo
 function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' }>, generation: Generation): string {
   if (plan.kind === 'running')
     return `the running cluster ${plan.next.clusterId} is accepted (${plan.next.reason}): its next backup starts a new generation`;
-  if (generation.accepted)
+  if (isAccepted(generation))
     return `${plan.uncertainIds.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`;
   return `${nameOf(generation)} is accepted; the newest verified backup of each earlier generation is kept until you release it`;
 }
@@ -70,6 +71,6 @@ function alreadyAcceptedText(generation: Generation, probeFailure: Error | undef
   ];
 }
 
-function nameOf({ clusterId, lineage, firstId }: Generation): string {
-  return `cluster ${clusterId} (generation ${lineage}, since ${firstId})`;
+function nameOf({ id, clusterId, firstId }: Generation): string {
+  return `cluster ${clusterId} (generation ${id}, since ${firstId})`;
 }

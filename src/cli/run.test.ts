@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO } from '../../test/support/backups/manifests.ts';
 import type { MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { recordedOutput, type RecordedOutput } from '../../test/support/recorded-output.ts';
 import { seedDirectory } from '../../test/support/backups/seeded-directory.ts';
@@ -490,14 +490,14 @@ describe('commands that read backups', () => {
   test('list shows generations, and that the newest one is not accepted', async () => {
     const path = seeded((store) => {
       seedBackup(store, { time: at(1) });
-      seedBackup(store, { time: at(2), lineage: LINEAGE_TWO, clusterId: 'aaaa', clusterIdAtEnd: 'aaaa' });
+      seedBackup(store, { time: at(2), lineage: GENERATION_TWO, clusterId: 'aaaa', clusterIdAtEnd: 'aaaa' });
     });
     const { code, printed } = await call(['list', '--from', path]);
     expect(code).toBe(0);
     expect(printed[0]).toMatch(/GENERATION/);
     expect(printed[0]).toMatch(
       new RegExp(
-        `note: generation 2 \\(${LINEAGE_TWO}, cluster aaaa, since 20261120T02\\S+\\) is not accepted.*accept-cluster --cluster prod`,
+        `note: generation 2 \\(${GENERATION_TWO}, cluster aaaa, since 20261120T02\\S+\\) is not accepted.*accept-cluster --cluster prod`,
       ),
     );
     const accepted = await call(['accept-cluster', '--from', path, '--reason', 'restored']);
@@ -582,7 +582,7 @@ describe('commands that change stores', () => {
   test('delete refuses a backup that the change log of a watched cluster needs', async () => {
     const path = seeded(([store]) => {
       for (let hour = 1; hour <= 3; hour++) seedBackup([store!], { time: at(hour), revision: String(20 * hour) });
-      const key = `prod/changes/${LINEAGE_ONE}/${'21'.padStart(19, '0')}-${'30'.padStart(19, '0')}-k3f9qa.zst`;
+      const key = `prod/changes/${GENERATION_ONE}/${'21'.padStart(19, '0')}-${'30'.padStart(19, '0')}-k3f9qa.zst`;
       store!.objects.set(key, { body: Buffer.from('x'), modified: new Date(at(1)) });
     });
     const config = join(directory, 'watched.yaml');

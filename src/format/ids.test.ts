@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { isId, isLineage, newId, newLineage, newSuffix, isSuffix, stampOf, timeOfId, timeOfStamp } from './ids.ts';
+import { isId, isGenerationId, newId, newGenerationId, newSuffix, isSuffix, stampOf, timeOfId, timeOfStamp } from './ids.ts';
 
 const times = fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) });
 const random = fc.uint8Array({ minLength: 16, maxLength: 16 });
@@ -58,9 +58,9 @@ describe('ids', () => {
   });
 
   test('lineages and suffixes are recognized by their length and alphabet', () => {
-    expect(isLineage(newLineage(randomBytes))).toBe(true);
-    expect(isLineage('0123456789abcdeu')).toBe(false);
-    expect(isLineage('0123')).toBe(false);
+    expect(isGenerationId(newGenerationId(randomBytes))).toBe(true);
+    expect(isGenerationId('0123456789abcdeu')).toBe(false);
+    expect(isGenerationId('0123')).toBe(false);
     expect(isSuffix(newSuffix(randomBytes))).toBe(true);
     expect(isSuffix('abc-ef')).toBe(false);
     expect(timeOfStamp('20261122T100000123Z-')).toBeUndefined();

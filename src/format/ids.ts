@@ -13,8 +13,8 @@ const ALPHABET = '0123456789abcdefghjkmnpqrstvwxyz';
 /** Six characters give 30 bits. */
 const SUFFIX_LENGTH = 6;
 
-/** With 80 bits, two histories never get the same lineage, even across clusters. */
-const LINEAGE_LENGTH = 16;
+/** With 80 bits, two histories never get the same generation ID, even across clusters. */
+const GENERATION_ID_LENGTH = 16;
 
 const STAMP = /^\d{8}T\d{9}Z$/;
 const ID = /^\d{8}T\d{9}Z-[0-9a-hjkmnp-tv-z]{6}$/;
@@ -27,9 +27,9 @@ export function newId(start: Date, random: RandomBytes): string {
   return `${stampOf(start)}-${newSuffix(random)}`;
 }
 
-/** Generates the identifier for a new history of a cluster. */
-export function newLineage(random: RandomBytes): string {
-  return base32(LINEAGE_LENGTH, random);
+/** Generates the ID of a new generation. Stored objects and JSON call it `lineage`. */
+export function newGenerationId(random: RandomBytes): string {
+  return base32(GENERATION_ID_LENGTH, random);
 }
 
 /** Distinguishes two objects of the same kind that are written in the same millisecond. */
@@ -37,15 +37,15 @@ export function newSuffix(random: RandomBytes): string {
   return base32(SUFFIX_LENGTH, random);
 }
 
-/** The lineage of all imported backups, because a snapshot file does not show which history it belongs to. */
-export const IMPORTED_LINEAGE = '0'.repeat(LINEAGE_LENGTH);
+/** The generation of all imported backups, because a snapshot file does not show which history it belongs to. */
+export const IMPORTED_GENERATION = '0'.repeat(GENERATION_ID_LENGTH);
 
 export function isSuffix(text: string): boolean {
   return text.length === SUFFIX_LENGTH && RANDOM.test(text);
 }
 
-export function isLineage(text: string): boolean {
-  return text.length === LINEAGE_LENGTH && RANDOM.test(text);
+export function isGenerationId(text: string): boolean {
+  return text.length === GENERATION_ID_LENGTH && RANDOM.test(text);
 }
 
 /** Whether the text could be an ID prefix that a user copied. A prefix must include at least the date. */

@@ -6,7 +6,7 @@
 import { WardenError } from '../errors.ts';
 import { parseFingerprint } from './fingerprint.ts';
 import { isDecimal, NAME } from './object-keys.ts';
-import { isId, isLineage } from './ids.ts';
+import { isId, isGenerationId } from './ids.ts';
 
 export type Reader<T> = (value: unknown, path: string) => T;
 
@@ -92,7 +92,7 @@ export const crc32 = matching(/^[0-9a-f]{8}$/, 'a CRC32 as 8 lower-case hex digi
 export const fingerprint = satisfying((value) => parseFingerprint(value) !== undefined, 'a fingerprint such as 41.0:09af');
 export const name = matching(NAME, 'a name of a-z, 0-9 and -, at most 40 characters');
 export const id = satisfying(isId, 'a backup ID, such as 20261122T100000123Z-k3f9qa');
-export const lineage = satisfying(isLineage, '16 lower-case base32 characters');
+export const lineage = satisfying(isGenerationId, '16 lower-case base32 characters');
 
 /** Accepts only the format of `Date.toISOString`. */
 export const time = satisfying(

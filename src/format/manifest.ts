@@ -50,8 +50,8 @@ export const MANIFEST_READ_BYTES = 65_536;
 const MAX_STORES = 16;
 const MAX_WARNINGS = 16;
 const MAX_MEMBERS = 16;
-/** The maximum number of earlier lineages in `follows`. */
-export const MAX_EARLIER_LINEAGES = 8;
+/** The maximum number of earlier generations in `follows`. */
+export const MAX_EARLIER_GENERATIONS = 8;
 export const MAX_FILE_PATHS = 16;
 export const MAX_NEEDED_KEYS = 8;
 /** The maximum number of recorded positions for encryption keys that share a name. */
@@ -84,7 +84,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
   clusterIdAtEnd: hexId,
   lineage,
   parent: optional(id),
-  follows: optional(list(lineage, MAX_EARLIER_LINEAGES)),
+  follows: optional(list(lineage, MAX_EARLIER_GENERATIONS)),
   member: optional(
     record<NonNullable<Manifest['member']>>({ id: hexId, name: text, endpoint: text, role: oneOf('leader', 'follower', 'learner') }),
   ),

@@ -48,11 +48,11 @@ export interface Manifest {
   /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;
   readonly clusterIdAtEnd: string;
-  /** 16 random base32 characters that identify a history. A new lineage starts a new generation. */
+  /** The ID of the generation: 16 random base32 characters. */
   readonly lineage: string;
-  /** The previous backup in the same lineage. */
+  /** The previous backup in the same generation. */
   readonly parent?: string;
-  /** The earlier lineages of the cluster, newest first. */
+  /** The IDs of the earlier generations of the cluster, newest first. */
   readonly follows?: readonly string[];
   /** The member that sent the snapshot; absent for an imported backup. */
   readonly member?: {
@@ -102,7 +102,7 @@ export interface Manifest {
     readonly records: readonly string[];
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
-  /** A digest of the retention rules of the process that took the backup. See src/catalog/history/forks.ts. */
+  /** A digest of the retention rules of the process that took the backup. See src/catalog/generations/forks.ts. */
   readonly retention?: string;
   /** Names of the intended stores. */
   readonly stores: readonly string[];
@@ -246,10 +246,7 @@ export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended', 'succe
 
 /**
  * A fact about a generation, stored as `checks/generations/<UTC>-<kind>-<random>.json`. Retention never deletes it.
- * `accept`: an operator accepted the generation. `restore`: a restore created the generation. `release`: the generation
- * is no longer protected. `ended`: the cluster was permanently decommissioned, so the age of its backups is not a
- * problem. `succession`: the cluster runs in place of another. `clone`: an earlier generation took `backup` after this one
- * had started.
+ * src/catalog/generations/facts.ts decodes it, and says what each kind means.
  */
 export interface Acceptance {
   readonly schema: number;
@@ -324,7 +321,7 @@ export interface RestoreRecord {
   readonly tool: string;
   readonly time: string;
   readonly source: {
-    /** The ID, cluster name and lineage of the backup. They are absent if the source was a file. */
+    /** The ID, cluster name and generation of the backup. They are absent if the source was a file. */
     readonly backup?: string;
     readonly cluster?: string;
     readonly lineage?: string;

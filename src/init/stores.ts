@@ -1,5 +1,6 @@
 /** Checks the stores before `init` relies on them. */
 import { existsSync } from 'node:fs';
+import { relatedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
@@ -12,7 +13,6 @@ import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
-import { lineageOf } from '../restore/old-data.ts';
 import { type STEPS, testStores } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
@@ -108,7 +108,7 @@ export async function findUnnamedBackups(name: string, view: ClusterView, given:
 
 function isCatalogOf(view: ClusterView, catalog: Catalog): boolean {
   const clusterId = hex(view.clusterId);
-  if (!lineageOf(catalog).includes(clusterId)) return false;
+  if (!relatedClusterIds(catalog).includes(clusterId)) return false;
   if (clusterId !== DEFAULT_CLUSTER_ID) return true;
   // Unrelated hosts share this ID, so the name of the member must match too.
   return catalog.backups.some(({ manifest }) => view.members.some(({ name }) => name === manifest.member?.name));

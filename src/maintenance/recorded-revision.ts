@@ -44,8 +44,10 @@ export async function readRecordedRevision(
   }
 }
 
-/** The newest segment determines which lineage is current. */
+/** The newest segment determines which generation is current. */
 function lastRevisionOf(segments: readonly StoredSegment[]): bigint {
   const newest = segments.reduce((a, b) => (b.storedMs > a.storedMs ? b : a));
-  return segments.filter(({ lineage }) => lineage === newest.lineage).reduce((last, each) => (each.last > last ? each.last : last), 0n);
+  return segments
+    .filter(({ generationId }) => generationId === newest.generationId)
+    .reduce((last, each) => (each.last > last ? each.last : last), 0n);
 }

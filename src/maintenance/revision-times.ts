@@ -1,5 +1,5 @@
 /** Reads revision timestamps and proof results from the stored backups. */
-import { currentGeneration } from '../catalog/history/generations.ts';
+import { currentGeneration } from '../catalog/generations/states.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -59,23 +59,23 @@ export async function readStoredTimes(
 
 /** Only the current generation belongs to this cluster. */
 function storedTimesOf(catalog: Catalog): StoredTimes {
-  const lineage = currentGeneration(catalog.generations)?.lineage;
-  const found = proofHistory(catalog, lineage).disagreement;
+  const generationId = currentGeneration(catalog.generations)?.id;
+  const found = proofHistory(catalog, generationId).disagreement;
   const marks = catalog.backups
-    .filter(({ manifest }) => manifest.lineage === lineage)
+    .filter((backup) => backup.generationId === generationId)
     .flatMap(({ manifest: { clusterId, marks: own } }) =>
       own.map(({ time, revision }) => ({ clusterId, timeMs: Date.parse(time), revision: BigInt(revision) })),
     );
   return {
     marks,
     disagreement: found,
-    backup: newestVerified(catalog, lineage),
+    backup: newestVerified(catalog, generationId),
     notes: [],
   };
 }
 
-function newestVerified({ backups }: Catalog, lineage: string | undefined): StoredTimes['backup'] {
-  const found = backups.findLast(({ manifest, copies }) => manifest.lineage === lineage && copies.some(({ verified }) => verified));
+function newestVerified({ backups }: Catalog, generationId: string | undefined): StoredTimes['backup'] {
+  const found = backups.findLast((backup) => backup.generationId === generationId && backup.copies.some(({ verified }) => verified));
   if (found === undefined) return undefined;
   const { clusterId, revision, warnings } = found.manifest;
   const noSpace = warnings.some(({ code }) => code === 'nospace-armed');

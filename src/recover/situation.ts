@@ -1,6 +1,6 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
 import { isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
-import { acceptedClusterIds } from '../catalog/history/generations.ts';
+import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
@@ -194,7 +194,7 @@ async function probeStoredCluster(
   const isSuperseded = clusterId !== undefined && supersededBy(successions, manifest.clusterId) === clusterId;
   if (isSuperseded) return undefined;
 
-  const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
+  const restores = catalog?.everyRestore ?? catalog?.facts ?? [];
   const isRestored = clusterId !== manifest.clusterId && restores.some((each) => each.kind !== 'clone' && each.clusterId === clusterId);
   const members = accepted === newestBackup ? membersInBackup : await readMembersOf(accepted, context);
   const cluster = await probe.describe(manifest.clusterId, members);

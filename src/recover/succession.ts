@@ -1,6 +1,6 @@
 /** Makes the new cluster known: in its own data, and in the stores. A store that is down never stops a recovery. */
 import { backUpTo } from '../backup/without-daemon.ts';
-import { successionsOf } from '../catalog/history/successions.ts';
+import { successionsOf } from '../catalog/generations/successions.ts';
 import { asError } from '../errors.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { trustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { IMPORTED_LINEAGE } from '../format/ids.ts';
+import { IMPORTED_GENERATION } from '../format/ids.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import type { StoredCheck, Manifest } from '../format/types.ts';
 import { chooseBackup, olderBackupsHint, type BackupSelector, type ChosenBackup } from './choose-backup.ts';
@@ -104,7 +104,7 @@ describe('choosing the backup to restore', () => {
   });
 
   test('an imported backup is used only when its ID is specified', async () => {
-    const { choose, backups } = await createFixture(eight, { ...nine, lineage: IMPORTED_LINEAGE });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: IMPORTED_GENERATION });
     expect(choose({ latest: true }).backup.id).toBe(backups[0]!.id);
     expect(choose({ at: '2026-11-22T12:00' }).backup.id).toBe(backups[0]!.id);
     const named = choose({ reference: backups[1]!.id });
@@ -115,7 +115,7 @@ describe('choosing the backup to restore', () => {
   });
 
   test('a note reports that the backup is from an earlier generation', async () => {
-    const { choose, backups } = await createFixture(eight, { ...nine, lineage: LINEAGE_TWO });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: GENERATION_TWO });
     expect(choose({ reference: backups[0]!.id }).notes).toEqual([
       `${backups[0]!.id} is from an earlier generation of this cluster than the newest backup, ${backups[1]!.id}`,
     ]);
@@ -235,7 +235,7 @@ describe('choosing by revision', () => {
   });
 
   test('a revision that two generations contain is taken from the newer generation, and a note names the other backup', async () => {
-    const { choose, backups } = await createFixture(eight, { ...nine, lineage: LINEAGE_TWO });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: GENERATION_TWO });
     const chosen = choose({ revision: 700n });
     expect(chosen.backup.id).toBe(backups[1]!.id);
     expect(chosen.notes[0]).toContain(`revision 700 is also in ${backups[0]!.id}`);

@@ -1,4 +1,5 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
+import { isAccepted } from '../catalog/generations/states.ts';
 import { defectOf, isComplete, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
@@ -7,8 +8,8 @@ import { formatDuration, HOUR_MS } from '../util/units.ts';
 import { usageError, WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
-import { contestedIdsOf } from '../catalog/history/successions.ts';
-import { requireLatestWithData } from '../catalog/history/emptied.ts';
+import { contestedIdsOf } from '../catalog/generations/successions.ts';
+import { requireLatestWithData } from '../catalog/generations/emptied.ts';
 
 /** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */
 export interface BackupSelector {
@@ -162,11 +163,11 @@ function seconds(ms: number): string {
 }
 
 /** A later backup may contain every revision since the chosen backup. The user can then restore any state in between. */
-function laterHistoryNotes(own: readonly Backup[], { manifest }: Backup, untilMs: number): string[] {
+function laterHistoryNotes(own: readonly Backup[], { generationId, manifest }: Backup, untilMs: number): string[] {
   const next = own.find(
     (other) =>
       other.asOfMs >= untilMs &&
-      other.manifest.lineage === manifest.lineage &&
+      other.generationId === generationId &&
       isEligible(other) &&
       // After the clock was set back, a backup with a later timestamp can contain older data.
       BigInt(other.manifest.revision) > BigInt(manifest.revision) &&
@@ -195,7 +196,7 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
       },
     );
   }
-  const other = eligible.findLast((each) => each.manifest.lineage !== backup.manifest.lineage && containsRevision(each, revision));
+  const other = eligible.findLast((each) => each.generationId !== backup.generationId && containsRevision(each, revision));
   const chosen = explainChoice(catalog, backup, revision);
   if (other === undefined) return chosen;
   const note = `revision ${revision} is also in ${other.id}, from a different generation of this cluster: specify its ID to restore that backup`;
@@ -238,7 +239,7 @@ export function explainChoice(
   const skipped = candidates.slice(candidates.indexOf(backup) + 1).filter((each) => !isImported(each));
   const newest = own.findLast(({ supersededBy, emptiedAfter }) => supersededBy === undefined && emptiedAfter === undefined);
   const counts = !isImported(backup) && backup.supersededBy === undefined && backup.emptiedAfter === undefined;
-  const otherGeneration = newest !== undefined && counts && newest.manifest.lineage !== manifest.lineage;
+  const otherGeneration = newest !== undefined && counts && newest.generationId !== backup.generationId;
   return {
     backup,
     revision: revision === BigInt(manifest.revision) ? undefined : revision,
@@ -259,8 +260,9 @@ export function explainChoice(
 }
 
 /** After a cluster rebuild, the newest backup is the right choice. But it may also have been copied to this store by mistake. */
-function otherClusterNotes({ backups, generations }: Catalog, { id, manifest }: Backup): string[] {
-  if (generations.find(({ lineage }) => lineage === manifest.lineage)?.accepted !== false) return [];
+function otherClusterNotes({ backups, generations }: Catalog, { id, generationId, manifest }: Backup): string[] {
+  const generation = generations.find((each) => each.id === generationId);
+  if (generation === undefined || isAccepted(generation)) return [];
   const before = newestAcceptedBackup({ backups, generations });
   if (before === undefined) return [];
   return [

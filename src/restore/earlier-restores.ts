@@ -3,6 +3,7 @@
  * that several hosts form one cluster. But a forgotten member of the earlier restore would also join, with a different
  * history. Pure.
  */
+import { restoreRecordsIn } from '../catalog/generations/announcements.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { refused, WardenError } from '../errors.ts';
 
@@ -21,7 +22,7 @@ export interface EarlierRestoreOptions {
 const SAME_RESTORE_WINDOW_MS = 3_600_000;
 
 export function findEarlierRestore(
-  { backups, acceptances, everyRestore = acceptances }: Pick<Catalog, 'backups' | 'acceptances' | 'everyRestore'>,
+  { backups, facts, everyRestore = facts }: Pick<Catalog, 'backups' | 'facts' | 'everyRestore'>,
   { clusterId, attempt, running, tokenGiven, now }: EarlierRestoreOptions,
 ): { readonly refusal?: WardenError; readonly notes: readonly string[] } {
   if (running || tokenGiven) return { notes: [] };
@@ -31,7 +32,8 @@ export function findEarlierRestore(
     const message = `this restore creates cluster ${clusterId}, which has already run: ${backup.id} is a backup of it`;
     return { notes: [], refusal: refused(message, hint) };
   }
-  const [first] = everyRestore.flatMap(({ restore }) => (restore?.clusterId === clusterId ? [restore.time] : [])).toSorted();
+  const same = restoreRecordsIn(everyRestore).filter((record) => record.clusterId === clusterId);
+  const [first] = same.map(({ time }) => time).toSorted();
   if (first === undefined || now.getTime() - Date.parse(first) < SAME_RESTORE_WINDOW_MS) return { notes: [] };
   return { notes: [`the same restore was run at ${first}. If a member of that cluster was ever started, ${hint}`] };
 }

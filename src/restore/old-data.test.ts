@@ -9,7 +9,7 @@ const cluster = (clusterId: string | undefined, id = 1n, name = 'm1', url = 'htt
 
 test.each([
   ['the same cluster after its members were replaced', cluster('a', 2n), cluster('a'), undefined],
-  ['a cluster in the lineage', cluster('earlier', 2n), cluster('a'), undefined],
+  ['a related cluster', cluster('earlier', 2n), cluster('a'), undefined],
   ['another cluster with the same names', cluster('b', 2n), cluster('a'), 'foreign'],
   ['another cluster without a WAL', cluster(undefined, 2n), cluster('a'), 'foreign'],
   ['unreadable data', { clusterId: undefined, members: [] }, cluster('a'), undefined],
@@ -19,7 +19,7 @@ test.each([
   ['a default etcd with another client URL', cluster(DEFAULT, 1n, 'm1', 'http://b:2379'), cluster(undefined), 'foreign'],
   ['a default etcd that looks the same', cluster(DEFAULT), cluster(DEFAULT), 'unproved'],
 ])('old data is compared with the source: %s', (_, found, source, kind) => {
-  expect(kindOf(found, { ...source, lineage: ['earlier'] })).toBe(kind);
+  expect(kindOf(found, { ...source, relatedIds: ['earlier'] })).toBe(kind);
 });
 
 test('the data of a different cluster is replaced only in a named directory, or after a prompt', () => {

@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import type { Catalog } from '../catalog/types.ts';
 import { refused } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { type DataPaths, readWalIdentity } from '../data-dir/data-dir.ts';
@@ -20,7 +19,7 @@ export interface ClusterFacts {
 export interface SourceCluster extends ClusterFacts {
   readonly name: string;
   /** The IDs of the clusters that preceded or replaced it. */
-  readonly lineage: readonly string[];
+  readonly relatedIds: readonly string[];
 }
 
 export interface Doubt {
@@ -30,15 +29,7 @@ export interface Doubt {
   readonly message: string;
 }
 
-/** A generation that nobody has accepted may be an unrelated cluster that wrote to the same store. */
-export function lineageOf(catalog: Pick<Catalog, 'generations' | 'acceptances'> | undefined): string[] {
-  const { generations = [], acceptances = [] } = catalog ?? {};
-  return [...generations.filter(({ accepted }) => accepted), ...acceptances.filter(({ kind }) => kind !== 'clone')].map(
-    ({ clusterId }) => clusterId,
-  );
-}
-
-/** @returns undefined if the data belongs to the source's cluster or lineage, or is too damaged to tell */
+/** @returns undefined if the data belongs to the source's cluster or a related one, or is too damaged to tell */
 export async function findDoubt(paths: DataPaths, source: SourceCluster, signal: AbortSignal): Promise<Doubt | undefined> {
   const [identity, members] = await Promise.all([
     readWalIdentity(paths).catch(() => undefined),
@@ -60,7 +51,7 @@ export async function findDoubt(paths: DataPaths, source: SourceCluster, signal:
 
 export function kindOf(found: ClusterFacts, source: Omit<SourceCluster, 'name'>): Doubt['kind'] | undefined {
   const shared = found.members.filter(({ id }) => source.members.some((member) => member.id === id));
-  const isKnown = found.clusterId !== undefined && [source.clusterId, ...source.lineage].includes(found.clusterId);
+  const isKnown = found.clusterId !== undefined && [source.clusterId, ...source.relatedIds].includes(found.clusterId);
   if (found.clusterId === DEFAULT_CLUSTER_ID && (shared.length > 0 || isKnown)) {
     // Neither names nor client URLs go into the IDs. A member that a restore built has no client URLs until it starts.
     const differs = ({ id, name, clientUrls }: ClusterFacts['members'][number]): boolean =>

@@ -16,12 +16,12 @@ const NOTHING: RetentionPolicy = {
   timeZone: 'UTC',
   maxRemovals: 1000,
 };
-const ONE = { lineage: 'one', accepted: true, released: false };
-const TWO = { lineage: 'two', accepted: true, released: false };
+const ONE = { id: 'one', state: 'active', isReleased: false, isOrderKnown: true } as const;
+const TWO = { ...ONE, id: 'two' };
 
 function backup(time: string, fields: Partial<RetentionBackup> = {}): RetentionBackup {
   const timeMs = Date.parse(time.includes('T') ? time : `${time}T06:00:00Z`);
-  return { id: time, timeMs, lineage: 'one', verified: true, suspect: false, ...fields };
+  return { id: time, timeMs, generationId: 'one', verified: true, suspect: false, ...fields };
 }
 
 function decide(backups: readonly RetentionBackup[], policy: Partial<RetentionPolicy>, rest: Partial<RetentionInput> = {}) {
@@ -183,7 +183,7 @@ describe('the cap', () => {
 });
 
 describe('generations', () => {
-  const mixed = [...sixDays, backup('2026-11-21', { lineage: 'two' }), backup('2026-11-22', { lineage: 'two' })];
+  const mixed = [...sixDays, backup('2026-11-21', { generationId: 'two' }), backup('2026-11-22', { generationId: 'two' })];
 
   test('rules count each generation separately', () => {
     expect(decide(mixed, { keepLast: 1 }, { generations: [ONE, TWO] }).kept).toEqual(['2026-11-20', '2026-11-22']);
@@ -197,21 +197,21 @@ describe('generations', () => {
   });
 
   test('the newest verified backup of an earlier generation is kept', () => {
-    const { reasons } = decide([...sixDays, backup('2026-11-22', { lineage: 'two' })], { keepLast: 1 }, { generations: [ONE, TWO] });
+    const { reasons } = decide([...sixDays, backup('2026-11-22', { generationId: 'two' })], { keepLast: 1 }, { generations: [ONE, TWO] });
     expect(reasons['2026-11-20']).toContain('the newest verified backup of an earlier generation');
   });
 
   test('earlier generations lose nothing while a later generation is not accepted', () => {
-    const { removed, reasons } = decide(mixed, { keepLast: 1 }, { generations: [ONE, { ...TWO, accepted: false }] });
+    const { removed, reasons } = decide(mixed, { keepLast: 1 }, { generations: [ONE, { ...TWO, state: 'unaccepted' }] });
     expect(removed).toEqual(['2026-11-21']);
     expect(reasons['2026-11-15']).toEqual(['a later generation is not accepted yet']);
   });
 
   test('a released generation expires once a later generation has a verified backup', () => {
-    const generations = [{ ...ONE, released: true }, TWO];
+    const generations = [{ ...ONE, isReleased: true }, TWO];
     expect(decide(mixed, { keepLast: 3 }, { generations }).kept).toEqual(['2026-11-20', '2026-11-21', '2026-11-22']);
     expect(decide(mixed, { keepLast: 2 }, { generations }).kept).toEqual(['2026-11-21', '2026-11-22']);
-    const unverified = mixed.map((each) => (each.lineage === 'two' ? { ...each, verified: false } : each));
+    const unverified = mixed.map((each) => (each.generationId === 'two' ? { ...each, verified: false } : each));
     const { kept, reasons } = decide(unverified, { keepLast: 1 }, { generations });
     expect(kept).toContain('2026-11-20');
     expect(reasons['2026-11-20']).toContain('the newest verified backup');
@@ -223,7 +223,7 @@ describe('generations', () => {
   });
 
   test('backups of an unknown generation are kept', () => {
-    const { removed, reasons } = decide([...sixDays, backup('2026-11-01', { lineage: 'three' })], { keepLast: 9 });
+    const { removed, reasons } = decide([...sixDays, backup('2026-11-01', { generationId: 'three' })], { keepLast: 9 });
     expect(removed).toEqual([]);
     expect(reasons['2026-11-01']).toEqual(['its generation is unknown', 'no newer verified backup exists']);
   });
@@ -318,10 +318,10 @@ describe('timestamps that contradict the data', () => {
   });
 
   test('a released generation is not compared with one that may be older', () => {
-    const two = ['2026-11-21', '2026-11-22'].map((day) => backup(day, { lineage: 'two' }));
-    const released = { ...ONE, released: true };
+    const two = ['2026-11-21', '2026-11-22'].map((day) => backup(day, { generationId: 'two' }));
+    const released = { ...ONE, isReleased: true };
     expect(decide([...sixDays, ...two], { keepLast: 1 }, { generations: [released, TWO] }).kept).toEqual(['2026-11-22']);
-    const unknown = decide([...sixDays, ...two], { keepLast: 1 }, { generations: [{ ...released, orderUnknown: true }, TWO] });
+    const unknown = decide([...sixDays, ...two], { keepLast: 1 }, { generations: [{ ...released, isOrderKnown: false }, TWO] });
     expect(unknown.kept).toEqual(['2026-11-20', '2026-11-22']);
   });
 

@@ -10,7 +10,8 @@ import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
 
-interface Generation {
+/** The backups of one generation in this store, and how it stands to the later ones. */
+interface CountedGeneration {
   readonly isKnown: boolean;
   readonly isCurrent: boolean;
   readonly isReleased: boolean;
@@ -27,9 +28,9 @@ interface Generation {
 export function applyRetention(input: RetentionInput): RetentionVerdict[] {
   const { backups, policy } = input;
   const generations = new Map(
-    Array.from(new Set(backups.map(({ lineage }) => lineage)), (lineage) => {
-      const generation = generationOf(lineage, input);
-      return [lineage, { generation, wanted: reasonsByRule(generation.counted, policy) }];
+    Array.from(new Set(backups.map(({ generationId }) => generationId)), (generationId) => {
+      const generation = countGeneration(generationId, input);
+      return [generationId, { generation, wanted: reasonsByRule(generation.counted, policy) }];
     }),
   );
   const empty = isEmptyPolicy(policy) ? ['no rule is set for this command'] : [];
@@ -38,7 +39,7 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
     .reverse()
     .map((backup): RetentionVerdict => {
       const { id } = backup;
-      const { generation, wanted } = generations.get(backup.lineage)!;
+      const { generation, wanted } = generations.get(backup.generationId)!;
       const uncertain = backup.doubt === undefined ? [] : reasonsForUncertainTime(backup, generation.counted, policy);
       const undated = backup.undated === true ? ['its time is unknown: only `delete` removes it'] : [];
       const reasons = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...uncertain, ...undated, ...empty];
@@ -71,7 +72,7 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
 export function guardsAgainst(input: GuardInput, id: string): { readonly guards: readonly string[]; readonly newer: string | undefined } {
   const backup = input.backups.find((each) => each.id === id);
   if (backup === undefined) return { guards: [], newer: undefined };
-  const generation = generationOf(backup.lineage, input);
+  const generation = countGeneration(backup.generationId, input);
   const newer = backup.undated === true ? generation.others(backup)[0] : generation.good[0];
   return { guards: guardsOf(backup, generation, input), newer: newer?.id };
 }
@@ -84,7 +85,7 @@ export function wouldKeep(input: RetentionInput, candidate: RetentionBackup): bo
 }
 
 /** Returns the reasons why a backup must be kept, regardless of the rules. */
-function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs, discontinuities = [] }: GuardInput): string[] {
+function guardsOf(backup: RetentionBackup, generation: CountedGeneration, { pins, nowMs, discontinuities = [] }: GuardInput): string[] {
   const { isKnown, isCurrent, isReleased, laterAreAccepted, good } = generation;
   const reasons = pins.filter(({ id }) => id === backup.id).map(({ reason }) => reason);
   // No backup is known to be newer than an undated backup, so any other verified backup has to suffice.
@@ -100,7 +101,7 @@ function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs
     else reasons.push(good.length === 1 ? 'the last verified backup' : 'the newest verified backup');
   }
   for (const discontinuity of discontinuities) {
-    const before = good.find((each) => each.lineage === discontinuity.lineage && isOlder(each, discontinuity));
+    const before = good.find((each) => each.generationId === discontinuity.generationId && isOlder(each, discontinuity));
     if (before?.id === backup.id)
       reasons.push(
         `the newest verified backup before ${discontinuity.id}, which may come from a different etcd cluster (see accept-cluster)`,
@@ -113,21 +114,22 @@ function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs
   return reasons;
 }
 
-function generationOf(lineage: string, { backups, generations, nowMs }: GuardInput): Generation {
-  const index = generations.findIndex((each) => each.lineage === lineage);
+function countGeneration(generationId: string, { backups, generations, nowMs }: GuardInput): CountedGeneration {
+  const index = generations.findIndex(({ id }) => id === generationId);
   const own = generations[index];
-  const later = generations.slice(index + 1).filter(({ clone }) => clone !== true);
+  // A clone replaces no other generation.
+  const later = generations.slice(index + 1).filter(({ state }) => state !== 'clone');
   // Backups from a different history justify a removal only if they are definitely newer.
-  const isReleased = own?.released === true && own.orderUnknown !== true;
-  const lineages = new Set([own, ...(isReleased ? later : [])].map((each) => each?.lineage));
-  const members = newestFirst(backups.filter((backup) => lineages.has(backup.lineage)));
+  const isReleased = own !== undefined && own.isReleased && own.isOrderKnown;
+  const generationIds = new Set([own, ...(isReleased ? later : [])].map((each) => each?.id));
+  const members = newestFirst(backups.filter((backup) => generationIds.has(backup.generationId)));
   // A future-dated backup does not count: the clock was wrong when it was taken, or is wrong now.
   const counted = members.filter(({ timeMs, doubt, undated }) => timeMs <= nowMs && doubt === undefined && undated !== true);
   return {
     isKnown: own !== undefined,
     isCurrent: later.length === 0,
     isReleased,
-    laterAreAccepted: later.every(({ accepted }) => accepted),
+    laterAreAccepted: later.every(({ state }) => state !== 'unaccepted'),
     counted,
     good: counted.filter(isGood),
     others: ({ id }) => members.filter((backup) => isGood(backup) && backup.id !== id),

@@ -6,7 +6,7 @@ import type { RetentionInput, RetentionVerdict } from './types.ts';
 
 const HOUR_MS = 3_600_000;
 const NOW = Date.parse('2026-11-22T12:00:00Z');
-const LINEAGES = ['one', 'two', 'three'];
+const GENERATIONS = ['one', 'two', 'three'];
 
 const count = fc.oneof({ weight: 2, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.integer({ min: 1, max: 5 }) });
 
@@ -28,7 +28,7 @@ const inputs: fc.Arbitrary<RetentionInput> = fc
     backups: fc.array(
       fc.record({
         hoursAgo: fc.oneof(fc.integer({ min: -20, max: 200 }), fc.integer({ min: 0, max: 30_000 })),
-        lineage: fc.constantFrom(...LINEAGES, 'unknown'),
+        generationId: fc.constantFrom(...GENERATIONS, 'unknown'),
         verified: fc.boolean(),
         suspect: fc.constantFrom(false, false, false, true),
         pinned: fc.constantFrom(false, false, false, false, true),
@@ -37,14 +37,21 @@ const inputs: fc.Arbitrary<RetentionInput> = fc
     ),
     policy: policies,
     generations: fc.tuple(
-      ...LINEAGES.map((lineage) => fc.record({ lineage: fc.constant(lineage), accepted: fc.boolean(), released: fc.boolean() })),
+      ...GENERATIONS.map((id) =>
+        fc.record({
+          id: fc.constant(id),
+          state: fc.constantFrom('active', 'unaccepted'),
+          isReleased: fc.boolean(),
+          isOrderKnown: fc.constant(true),
+        }),
+      ),
     ),
   })
   .map(({ backups, policy, generations }) => ({
-    backups: backups.map(({ hoursAgo, lineage, verified, suspect }, index) => ({
+    backups: backups.map(({ hoursAgo, generationId, verified, suspect }, index) => ({
       id: `b${index}`,
       timeMs: NOW - hoursAgo * HOUR_MS,
-      lineage,
+      generationId,
       verified,
       suspect,
     })),
@@ -98,12 +105,12 @@ describe('for all backups and policies', () => {
       const after = [1, 2, 3].map((hours) => ({
         id: `s${hours}`,
         timeMs: NOW - hours,
-        lineage: LINEAGES.at(-1)!,
+        generationId: GENERATIONS.at(-1)!,
         verified: true,
         suspect: true,
       }));
       const kept = idsOf(applyRetention({ ...input, backups: [...input.backups, ...after] }), 'keep');
-      const good = input.backups.filter((each) => isGood(each) && each.timeMs <= NOW && each.lineage !== 'unknown');
+      const good = input.backups.filter((each) => isGood(each) && each.timeMs <= NOW && each.generationId !== 'unknown');
       const newest = Math.max(...good.map(({ timeMs }) => timeMs));
       if (good.length > 0) expect(good.filter(({ timeMs }) => timeMs === newest).some(({ id }) => kept.has(id))).toBe(true);
     });
@@ -126,19 +133,20 @@ describe('for all backups and policies', () => {
 
   test('nothing is removed before an unaccepted generation, or from an unknown generation', () => {
     holds(({ backups, generations }, kept) => {
-      const lastClosed = generations.findLastIndex(({ accepted }) => !accepted);
-      const protectedLineages = new Set(generations.slice(0, Math.max(0, lastClosed)).map(({ lineage }) => lineage));
-      for (const { id } of backups.filter(({ lineage }) => protectedLineages.has(lineage) || lineage === 'unknown'))
+      const lastClosed = generations.findLastIndex(({ state }) => state === 'unaccepted');
+      const protectedIds = new Set(generations.slice(0, Math.max(0, lastClosed)).map(({ id }) => id));
+      for (const { id } of backups.filter(({ generationId }) => protectedIds.has(generationId) || generationId === 'unknown'))
         expect(kept.has(id)).toBe(true);
     });
   });
 
   test('the newest verified backup of each generation is kept until the generation is released', () => {
     holds(({ backups, generations }, kept) => {
-      for (const { lineage, released } of generations) {
-        const good = backups.filter((each) => each.lineage === lineage && isGood(each) && each.timeMs <= NOW);
+      for (const { id: generationId, isReleased } of generations) {
+        const good = backups.filter((each) => each.generationId === generationId && isGood(each) && each.timeMs <= NOW);
         const newest = Math.max(...good.map(({ timeMs }) => timeMs));
-        if (good.length > 0 && !released) expect(good.filter(({ timeMs }) => timeMs === newest).some(({ id }) => kept.has(id))).toBe(true);
+        if (good.length > 0 && !isReleased)
+          expect(good.filter(({ timeMs }) => timeMs === newest).some(({ id }) => kept.has(id))).toBe(true);
       }
     });
   });

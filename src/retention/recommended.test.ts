@@ -12,7 +12,7 @@ const DAY_MS = 24 * HOUR_MS;
 const START_MS = Date.parse('2026-10-21T00:00:00Z');
 
 function backupAt(timeMs: number, verified = true): RetentionBackup {
-  return { id: String(timeMs), timeMs, lineage: 'one', verified, suspect: false };
+  return { id: String(timeMs), timeMs, generationId: 'one', verified, suspect: false };
 }
 
 function scheduled(intervalMs: number, endMs: number): RetentionBackup[] {
@@ -25,7 +25,7 @@ function prune(backups: readonly RetentionBackup[], rules: KeepRules, timeZone =
     pins: [],
     policy: { ...rules, timeZone, maxRemovals: Infinity },
     nowMs: backups.at(-1)!.timeMs,
-    generations: [{ lineage: 'one', accepted: true, released: false }],
+    generations: [{ id: 'one', state: 'active', isReleased: false, isOrderKnown: true }],
   });
   const kept = new Set(verdicts.filter(({ action }) => action === 'keep').map(({ id }) => id));
   return backups.filter(({ id }) => kept.has(id));

@@ -2,7 +2,7 @@
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { applyRetention } from './apply.ts';
 import { describePolicy, isEmptyPolicy } from './rules.ts';
-import type { ClusterPolicy, RetentionInput, RetentionPolicy, RetentionVerdict } from './types.ts';
+import type { ClusterPolicy, RetentionGeneration, RetentionInput, RetentionPolicy, RetentionVerdict } from './types.ts';
 
 export function policyOn(policy: ClusterPolicy, store: string): RetentionPolicy {
   return policy.stores !== undefined && Object.hasOwn(policy.stores, store) ? policy.stores[store]! : policy;
@@ -23,9 +23,13 @@ export function wantedBackups(input: Omit<RetentionInput, 'nowMs' | 'waits'>): R
     ...input,
     policy: { ...input.policy, maxRemovals: Infinity },
     nowMs: Infinity,
-    generations: input.generations.map((generation) => ({ ...generation, accepted: true })),
+    generations: input.generations.map(asIfAccepted),
   });
   return new Set(verdicts.flatMap(({ id, action }) => (action === 'keep' ? id : [])));
+}
+
+function asIfAccepted(generation: RetentionGeneration): RetentionGeneration {
+  return generation.state === 'unaccepted' ? { ...generation, state: 'active' } : generation;
 }
 
 /**

@@ -32,13 +32,21 @@ export interface RetentionBackup {
   readonly id: string;
   /** The time of the data, in epoch ms. */
   readonly timeMs: number;
-  readonly lineage: string;
+  readonly generationId: string;
   readonly verified: boolean;
   readonly suspect: boolean;
   /** Set if the timestamp contradicts other backups. The data is from between these times. */
   readonly doubt?: { readonly afterMs: number | undefined; readonly beforeMs: number | undefined } | undefined;
   /** True for an imported snapshot with an unknown time, whose `timeMs` is meaningless. */
   readonly undated?: boolean;
+}
+
+/** src/catalog/generations/types.ts explains the fields. */
+export interface RetentionGeneration {
+  readonly id: string;
+  readonly state: 'imported' | 'clone' | 'unaccepted' | 'active' | 'ended';
+  readonly isReleased: boolean;
+  readonly isOrderKnown: boolean;
 }
 
 export interface RetentionInput {
@@ -48,17 +56,9 @@ export interface RetentionInput {
   readonly policy: RetentionPolicy;
   readonly nowMs: number;
   /** Oldest first. Nothing is removed across a generation that is not accepted. */
-  readonly generations: readonly {
-    readonly lineage: string;
-    readonly accepted: boolean;
-    readonly released: boolean;
-    /** A later generation may actually be older. */
-    readonly orderUnknown?: boolean;
-    /** It runs beside the other generations, and replaces none. */
-    readonly clone?: boolean;
-  }[];
+  readonly generations: readonly RetentionGeneration[];
   /** Backups that may start a different history, and are not accepted yet. This store may not have them. */
-  readonly discontinuities?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];
+  readonly discontinuities?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'generationId'>[];
   /** By backup ID. Unlike a pin, a wait ends when the store runs short of space. */
   readonly waits?: ReadonlyMap<string, readonly Wait[]>;
 }

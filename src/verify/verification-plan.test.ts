@@ -2,9 +2,10 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
+import { ASSUMED_OWNER } from '../catalog/generations/owner.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
-import { IMPORTED_LINEAGE } from '../format/ids.ts';
+import { IMPORTED_GENERATION } from '../format/ids.ts';
 import { sampleManifest } from '../../test/support/backups/manifests.ts';
 import { summarizeVerification } from './verification-plan.ts';
 
@@ -23,9 +24,19 @@ function held(takenDays: number, checkedDays?: number, outcome: 'ok' | 'failed' 
       ? undefined
       : { schema: 1, kind: 'verify', id: manifest.id, time, tool: 'x', store: 'local', level: 'proved', outcome };
   const copy: Copy = { store: 'local', manifest: 'present', data: 'present', check, intactMs: {}, verified: true };
-  const { id, cluster } = manifest;
+  const { id, cluster, lineage: generationId } = manifest;
   const more = { unasked: [], held: undefined, suspect: undefined, proof: undefined, drills: [] } as const;
-  return { id, cluster, timeMs: taken.getTime(), asOfMs: taken.getTime(), manifest, copies: [copy], state: 'complete', ...more };
+  return {
+    id,
+    cluster,
+    generationId,
+    timeMs: taken.getTime(),
+    asOfMs: taken.getTime(),
+    manifest,
+    copies: [copy],
+    state: 'complete',
+    ...more,
+  };
 }
 
 function catalogOf(backups: readonly Backup[]): Catalog {
@@ -35,7 +46,8 @@ function catalogOf(backups: readonly Backup[]): Catalog {
     backups: sorted,
     generations: [],
     discontinuities: [],
-    acceptances: [],
+    owner: ASSUMED_OWNER,
+    facts: [],
     anomalies: [],
     leftovers: [],
     unreachable: [],
@@ -132,7 +144,7 @@ describe('the last checks of stored backups', () => {
   test('an imported backup never counts as the newest', async () => {
     const local = memoryStore('local');
     const own = seedBackup([local], { time: '2026-11-21T10:00:00.000Z' });
-    seedBackup([local], { time: '2026-11-21T11:00:00.000Z', lineage: IMPORTED_LINEAGE });
+    seedBackup([local], { time: '2026-11-21T11:00:00.000Z', lineage: IMPORTED_GENERATION });
     const summary = summarizeVerification(await readCatalog([local], 'prod', { signal }), ['local'], daily, NOW);
     expect(summary).toMatchObject({ due: [{ id: own.id }], lastMs: undefined });
   });

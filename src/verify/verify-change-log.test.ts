@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Encrypter, generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { keyOfData } from '../../test/support/backups/backups.ts';
-import { LINEAGE_ONE } from '../../test/support/backups/manifests.ts';
+import { GENERATION_ONE } from '../../test/support/backups/manifests.ts';
 import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { twoStores } from '../../test/support/backups/two-stores.ts';
 import type { MemoryStore } from '../../test/support/stores/memory-store.ts';
@@ -34,7 +34,7 @@ async function recorded(options: Partial<UploadOptions> = {}) {
   for (const store of stores) store.now = context.now();
   const uploads = new Uploads({ ...context, cluster: 'prod', directory, stores, recipients: [], ...options });
   for (const main of [101n, 102n, 103n]) {
-    const header = encodeHeader({ schema: 1, tool: 'test', cluster: 'prod', clusterId: '1', lineage: LINEAGE_ONE, first: String(main) });
+    const header = encodeHeader({ schema: 1, tool: 'test', cluster: 'prod', clusterId: '1', lineage: GENERATION_ONE, first: String(main) });
     const record = encodeRecord(encodeRevision({ main, sub: 0n, tombstone: false }), Buffer.from('value'));
     writeFileSync(join(directory, 'local'), Buffer.concat([header, record, encodeTime(state.nowMs, main)]));
     await uploads.encode(join(directory, 'local'));

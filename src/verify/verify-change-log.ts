@@ -136,18 +136,18 @@ function damagedBasesOn(store: string, { catalog, changes }: Listing): Backup[] 
     const hasManifest = backup.copies.some((copy) => copy.store === store && copy.manifest === 'present');
     if (!hasManifest || sourcesOf(backup).includes(store)) return false;
     const next = BigInt(backup.manifest.revision) + 1n;
-    const recorded = coverage(changes.segments.filter(({ lineage }) => lineage === backup.manifest.lineage));
+    const recorded = coverage(changes.segments.filter(({ generationId }) => generationId === backup.generationId));
     return isCovered({ first: next, last: next }, recorded);
   });
 }
 
 /** After a gap in the recording, changes are stored only once a backup precedes them. So this hole means that segments are lost. */
 function holeAfterNewestBackup({ backups, generations }: Catalog, segments: readonly Segment[]): RevisionRange | undefined {
-  const lineage = generations.at(-1)?.lineage;
-  const newest = backups.findLast(({ manifest }) => manifest.lineage === lineage);
+  const generationId = generations.at(-1)?.id;
+  const newest = backups.findLast((backup) => backup.generationId === generationId);
   if (newest === undefined) return undefined;
   const backedUp = { first: 0n, last: BigInt(newest.manifest.revision) };
-  const [reachable, stranded] = coverage([backedUp, ...segments.filter((segment) => segment.lineage === lineage)]);
+  const [reachable, stranded] = coverage([backedUp, ...segments.filter((segment) => segment.generationId === generationId)]);
   if (reachable === undefined || stranded === undefined) return undefined;
   return { first: reachable.last + 1n, last: stranded.first - 1n };
 }

@@ -34,8 +34,8 @@ describe('the import graph of src', () => {
     expect(impurities(sources)).toEqual([]);
   });
 
-  test('the assessment, with all that it loads, uses no clock, disk or network', () => {
-    expect(impuritiesBehind(sources, 'doctor/assessment')).toEqual([]);
+  test.each(['doctor/assessment', 'catalog/generations'])('%s, with all that it loads, uses no clock, disk or network', (directory) => {
+    expect(impuritiesBehind(sources, directory)).toEqual([]);
   });
 
   test('there are no import cycles', () => {

@@ -17,7 +17,7 @@ import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
-import { probeOwnerOfRules } from '../../changes/own-generation.ts';
+import { probeOwnerOfRules } from '../../changes/probe-owner.ts';
 
 export interface FreeSpaceRequest {
   /** All open stores of the cluster. */

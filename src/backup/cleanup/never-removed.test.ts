@@ -9,13 +9,13 @@ import { seededBytes } from '../../../test/support/backups/manifests.ts';
 import { type MemoryStore, memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { type Random, seeded } from '../../../test/support/random.ts';
 import { releaseBackup } from '../../catalog/facts.ts';
-import { earlierLineages } from '../../catalog/history/generations.ts';
+import { earlierGenerationIds } from '../../catalog/generations/states.ts';
 import { holdBackup } from '../../catalog/removal/hold.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { sweepCluster } from '../../catalog/removal/sweep.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';
-import { IMPORTED_LINEAGE, newLineage } from '../../format/ids.ts';
+import { IMPORTED_GENERATION, newGenerationId } from '../../format/ids.ts';
 import { parseKey } from '../../format/object-keys.ts';
 import type { Manifest } from '../../format/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
@@ -73,13 +73,13 @@ class Simulation {
   nowMs = START;
   revision = 1;
   raftIndex = 1;
-  lineage: string;
+  generationId: string;
   listing: Catalog | undefined;
 
   constructor(seed: number) {
     this.random = seeded(seed);
     this.bytes = seededBytes(seed);
-    this.lineage = newLineage(this.bytes);
+    this.generationId = newGenerationId(this.bytes);
   }
 
   clock(): Date {
@@ -102,18 +102,18 @@ class Simulation {
     const catalog = await this.read();
     this.revision += this.random.below(3);
     this.raftIndex += 1 + this.random.below(9);
-    const own = catalog.backups.filter(({ manifest }) => manifest.lineage === this.lineage);
+    const own = catalog.backups.filter(({ generationId }) => generationId === this.generationId);
     const manifest = seedBackup(this.stores, {
       time: now.toISOString(),
-      lineage: this.lineage,
+      lineage: this.generationId,
       parent: own.at(-1)?.id,
       // Older manifests have no `follows` field.
-      follows: this.random.below(3) === 0 ? undefined : earlierLineages(catalog, this.lineage),
+      follows: this.random.below(3) === 0 ? undefined : earlierGenerationIds(catalog, this.generationId),
       revision: String(this.revision),
       history: { relation: own.length === 0 ? 'first' : 'same', raftIndex: String(this.raftIndex), records: [] },
     });
-    this.newest.set(this.lineage, manifest);
-    this.story.push(`backup ${manifest.id} at revision ${manifest.revision} of ${this.lineage}`);
+    this.newest.set(this.generationId, manifest);
+    this.story.push(`backup ${manifest.id} at revision ${manifest.revision} of ${this.generationId}`);
   }
 
   import(): void {
@@ -124,7 +124,7 @@ class Simulation {
       modified: now.toISOString(),
       members: 1,
     };
-    const { id } = seedBackup(this.stores, { time: now.toISOString(), lineage: IMPORTED_LINEAGE, revision: '5', imported });
+    const { id } = seedBackup(this.stores, { time: now.toISOString(), lineage: IMPORTED_GENERATION, revision: '5', imported });
     this.story.push(`import ${id}`);
   }
 
@@ -189,8 +189,8 @@ class Simulation {
         ({ name, objects }) => on.includes(name) && !(objects.has(keyOfData(manifest)) && objects.has(keyOfManifest(manifest))),
       );
     const held = Array.from(this.held.values(), ({ manifest, on }) => (isGone(manifest, on) ? [`held ${manifest.id}`] : []));
-    const newest = Array.from(this.newest, ([lineage, manifest]) =>
-      !this.released.has(lineage) && isGone(manifest, ['disk', 'bucket']) ? [`the newest ${manifest.id}`] : [],
+    const newest = Array.from(this.newest, ([generationId, manifest]) =>
+      !this.released.has(generationId) && isGone(manifest, ['disk', 'bucket']) ? [`the newest ${manifest.id}`] : [],
     );
     return [...held, ...newest].flat();
   }
@@ -214,12 +214,12 @@ test.each(Array.from({ length: 30 }, (_, seed) => seed))(
         await simulation.sweep(simulation.clock(), processOn(simulation.stores, random)).catch(() => story.push('a sweep was killed'));
       else if (chance === 17) {
         // The cluster is restored from an older backup, and starts a new history.
-        [simulation.lineage, simulation.revision, simulation.raftIndex] = [
-          newLineage(simulation.bytes),
+        [simulation.generationId, simulation.revision, simulation.raftIndex] = [
+          newGenerationId(simulation.bytes),
           1 + random.below(simulation.revision),
           4,
         ];
-        story.push(`restore: ${simulation.lineage}`);
+        story.push(`restore: ${simulation.generationId}`);
       } else {
         const jumpMs = (random.below(121) - 60) * DAY_MS;
         const which = random.below(3);

@@ -24,7 +24,7 @@ import { isDataUnclear } from '../../catalog/retention-view.ts';
 import { APPEND_ONLY_REASON, removalFailureText, requirePermission } from '../../store/append-only.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
-import { probeOwnerOfRules } from '../../changes/own-generation.ts';
+import { probeOwnerOfRules } from '../../changes/probe-owner.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -150,8 +150,8 @@ async function pruneChanges(
   const { signal, logger, progress } = context;
   const nowMs = now.getTime();
   const found = [...obsoleteSegments(catalog, names, changes, nowMs), ...obsoleteDamagedSegments(catalog, names, changes, nowMs)];
-  const gone = await findLineagesWithoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
-  const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
+  const gone = await findGenerationsWithoutBackup(new Set(found.map(({ generationId }) => generationId)), stores, catalog, signal);
+  const obsolete = found.filter(({ generationId }) => !gone.has(generationId));
   if (obsolete.length === 0) return [];
   progress({ step: 'prune', message: 'removing old change log segments' });
   // A store that `--from` leaves out may have an older base backup, which needs these segments.
@@ -163,20 +163,20 @@ async function pruneChanges(
   return lines;
 }
 
-/** Finds the lineages whose newest verified backup was removed since the listing. Their change log may be all that is left of them. */
-async function findLineagesWithoutBackup(
-  lineages: ReadonlySet<string>,
+/** Finds the generations whose newest verified backup was removed since the listing. Their change log may be all that is left of them. */
+async function findGenerationsWithoutBackup(
+  generationIds: ReadonlySet<string>,
   stores: readonly Store[],
   { cluster, backups }: Catalog,
   signal: AbortSignal,
 ): Promise<ReadonlySet<string>> {
   const gone = new Set<string>();
-  for (const lineage of lineages) {
-    const newest = backups.findLast(({ manifest, copies }) => manifest.lineage === lineage && copies.some(({ verified }) => verified));
+  for (const generationId of generationIds) {
+    const newest = backups.findLast((backup) => backup.generationId === generationId && backup.copies.some(({ verified }) => verified));
     if (newest === undefined) continue;
     const holders = stores.filter(({ name }) => newest.copies.some(({ store, verified }) => store === name && verified));
     const found = await Promise.all(holders.map((store) => isPublished(store, cluster, newest.id, signal)));
-    if (!found.includes(true)) gone.add(lineage);
+    if (!found.includes(true)) gone.add(generationId);
   }
   return gone;
 }

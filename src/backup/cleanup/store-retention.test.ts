@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedCheck } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { BACKUP_BYTES, twoStores } from '../../../test/support/backups/two-stores.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { filesKey } from '../../format/object-keys.ts';
@@ -65,7 +65,7 @@ describe('a copy that the rules of its store removed', () => {
     const setup = days(4);
     await setup.prune();
     seedCheck([setup.disk, setup.bucket], { id: setup.manifests[0]!.id, kind: 'hold' });
-    setup.backUp(24, undefined, { lineage: LINEAGE_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });
+    setup.backUp(24, undefined, { lineage: GENERATION_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });
     setup.state.nowMs = 0;
     expect(await pending(setup, 'disk')).toEqual([]);
     expect(new Set(await states(setup))).toEqual(new Set(['complete']));

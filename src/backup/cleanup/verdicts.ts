@@ -11,7 +11,7 @@ import { policyOn } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
-import { foreignBackups } from '../../catalog/history/running.ts';
+import { foreignBackups } from '../../catalog/generations/foreign.ts';
 
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function retentionInputOn(

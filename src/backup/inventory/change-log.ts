@@ -14,8 +14,8 @@ export interface ChangeLogBreak {
   readonly stored: StoredChange;
 }
 
-export function baseBackupsOf({ backups }: Catalog, lineage: string | undefined): Backup[] {
-  return backups.filter((backup) => backup.manifest.lineage === lineage && isBase(backup));
+export function baseBackupsOf({ backups }: Catalog, generationId: string | undefined): Backup[] {
+  return backups.filter((backup) => backup.generationId === generationId && isBase(backup));
 }
 
 /**
@@ -25,26 +25,30 @@ export function baseBackupsOf({ backups }: Catalog, lineage: string | undefined)
 export function newestChangeOf(
   catalog: Catalog,
   { segments }: ClusterChanges,
-  lineage: string | undefined,
+  generationId: string | undefined,
   known: readonly StoredChange[],
 ): StoredChange | undefined {
-  const base = baseBackupsOf(catalog, lineage).at(-1);
+  const base = baseBackupsOf(catalog, generationId).at(-1);
   if (base === undefined) return undefined;
-  const listed = segments.map((segment) => ({ lineage: segment.lineage, revision: String(segment.last), storedMs: segment.storedMs }));
+  const listed = segments.map((segment) => ({
+    generationId: segment.generationId,
+    revision: String(segment.last),
+    storedMs: segment.storedMs,
+  }));
   // A backup contains all that was stored before it, whatever revision the name of an object claims.
-  const afterBackup = [...listed, ...known].filter((change) => change.lineage === lineage && change.storedMs >= base.timeMs);
+  const afterBackup = [...listed, ...known].filter((change) => change.generationId === generationId && change.storedMs >= base.timeMs);
   return afterBackup.toSorted((a, b) => compareBigints(BigInt(a.revision), BigInt(b.revision))).at(-1);
 }
 
 /** Returns undefined if the change log leads from the newest backup to this change, or if that is unknown. */
 export function breakBefore(stored: StoredChange, catalog: Catalog, changes: ClusterChanges): ChangeLogBreak | undefined {
-  const base = baseBackupsOf(catalog, stored.lineage).at(-1);
+  const base = baseBackupsOf(catalog, stored.generationId).at(-1);
   // A store that was not listed may have the missing segments, and has a finding of its own.
   const isFullyListed = catalog.unreachable.length === 0 && changes.unreachable.length === 0;
   if (base === undefined || !isFullyListed) return undefined;
 
   const baseRevision = BigInt(base.manifest.revision);
-  const ranges = coverage(changes.segments.filter(({ lineage }) => lineage === stored.lineage));
+  const ranges = coverage(changes.segments.filter(({ generationId }) => generationId === stored.generationId));
   const continuation = ranges.find(({ first, last }) => first <= baseRevision + 1n && last > baseRevision);
   const restorable = continuation?.last ?? baseRevision;
   return restorable >= BigInt(stored.revision) ? undefined : { restorable: String(restorable), stored };

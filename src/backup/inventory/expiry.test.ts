@@ -79,7 +79,11 @@ test('an emptied bucket has lost the backups that were too young to expire', asy
 test('expired segments and their base are neither lost nor missing, but a younger segment is', async () => {
   const { disk, bucket, manifests, oldest, list, remove } = open({}, 10 * DAY);
   const keys = manifests.slice(1).map(({ lineage, revision, time }) => {
-    const key = segmentKey('prod', { lineage, first: BigInt(revision), last: BigInt(revision), encrypted: false }, seededBytes(1));
+    const key = segmentKey(
+      'prod',
+      { generationId: lineage, first: BigInt(revision), last: BigInt(revision), encrypted: false },
+      seededBytes(1),
+    );
     for (const store of [disk, bucket]) store.objects.set(key, { body: Buffer.alloc(9), modified: new Date(time) });
     return key;
   });

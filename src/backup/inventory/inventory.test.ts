@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
 import { readCatalog } from '../../catalog/read.ts';
@@ -123,8 +123,8 @@ describe('the inventory', () => {
   test('reports a generation that an operator must accept', async () => {
     const a = memoryStore('a');
     seedBackup([a], { time: '2026-11-22T09:00:00.000Z' });
-    seedBackup([a], { time: '2026-11-22T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });
-    expect(await readInventory([a])).toMatchObject({ unaccepted: { lineage: LINEAGE_TWO, clusterId: 'abc' } });
+    seedBackup([a], { time: '2026-11-22T10:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });
+    expect(await readInventory([a])).toMatchObject({ unaccepted: { lineage: GENERATION_TWO, clusterId: 'abc' } });
   });
 });
 

@@ -2,7 +2,9 @@
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
-import { acceptedClusterIds, generationFor, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
+import { isAccepted } from '../../catalog/generations/states.ts';
+import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
@@ -26,9 +28,10 @@ import type { StoreLoss } from './losses.ts';
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { type BackupLimit, limitsOf } from './limits.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
-import { backupsOfCluster, successionsOf } from '../../catalog/history/successions.ts';
+import { backupsOfCluster } from '../../catalog/generations/owner.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Succession } from '../../format/succession.ts';
-import { type Mismatch, mismatchOf } from './mismatch.ts';
+import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 
 /** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
@@ -47,7 +50,7 @@ export interface BackupInventory {
   /** Set if the newest changes that reached a store can no longer be restored. */
   readonly changeLogBreak?: ChangeLogBreak | undefined;
   /** The history that the running cluster should continue. Absent without backups. */
-  readonly lineage?: string | undefined;
+  readonly generationId?: string | undefined;
   /** What the stores have lost recently, oldest first. */
   readonly losses?: readonly StoreLoss[];
   /** The stores that are directories. Each host may have its own under the same name. */
@@ -70,7 +73,7 @@ export interface BackupInventory {
   readonly drills: readonly DrillSummary[];
   /** The point-in-time recovery window. Absent without a change log. */
   readonly window?: RecoveryWindowJson;
-  /** The newest generation, if an operator must still accept it. */
+  /** The newest generation, if an operator must still accept it. The API shows this object as it is. */
   readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
   /** Set if the running cluster is not accepted, or has lost its data. */
   readonly mismatch?: Mismatch | undefined;
@@ -188,7 +191,7 @@ export function inventoryOf(
   );
   const newestVerified = own.findLast(({ copies }) => copies.some(({ verified }) => verified));
   const generation = generationFor(catalog, clusterId);
-  const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
+  const disagreement = proofHistory(catalog, generation?.id).disagreement;
   const unsigned = unsignedBackups(catalog);
   const window = changes && promisedWindow(catalog, changes, now.getTime());
   return {
@@ -198,8 +201,8 @@ export function inventoryOf(
     newestComplete: newestComplete && inventoryBackupOf(newestComplete),
     newestVerified: newestVerified && inventoryBackupOf(newestVerified),
     damagedNewest: damagedNewestOf(own, catalog),
-    changeLogBreak: changes && changeLogBreakOf(catalog, changes, generation?.lineage, newestChange),
-    lineage: generation?.lineage,
+    changeLogBreak: changes && changeLogBreakOf(catalog, changes, generation?.id, newestChange),
+    generationId: generation?.id,
     readable: newestReadable(own),
     ...(limits.length === 0 ? {} : { limits }),
     doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
@@ -233,15 +236,15 @@ export function inventoryOf(
     drills: stores.map((store) => drillsOn(catalog, store)),
     proof: {
       newestProvedMs: own.findLast(isProved)?.timeMs,
-      wanting: provableBackups(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
+      wanting: provableBackups(catalog, generation?.id).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
       disagreement,
     },
     ...(window === undefined ? {} : { window: windowJson(window) }),
     ...(unsigned.length === 0 ? {} : { unsigned }),
-    ...historyOf(catalog, generation?.lineage),
+    ...historyOf(catalog, generation?.id),
     mismatch: generation && mismatchOf(catalog, generation),
     unaccepted:
-      generation === undefined || generation.accepted ? undefined : { lineage: generation.lineage, clusterId: generation.clusterId },
+      generation === undefined || isAccepted(generation) ? undefined : { lineage: generation.id, clusterId: generation.clusterId },
   };
 }
 
@@ -254,20 +257,20 @@ function damagedNewestOf(own: readonly Backup[], { unreachable }: Catalog): stri
 function changeLogBreakOf(
   catalog: Catalog,
   changes: ClusterChanges,
-  lineage: string | undefined,
+  generationId: string | undefined,
   known: StoredChange | undefined,
 ): ChangeLogBreak | undefined {
-  const newest = newestChangeOf(catalog, changes, lineage, known === undefined ? [] : [known]);
+  const newest = newestChangeOf(catalog, changes, generationId, known === undefined ? [] : [known]);
   return newest && breakBefore(newest, catalog, changes);
 }
 
 function historyOf(
   catalog: Catalog,
-  lineage: string | undefined,
+  generationId: string | undefined,
 ): Pick<BackupInventory, 'successions' | 'head' | 'restored' | 'votersReached' | 'acceptedIds'> {
   const successions = successionsOf(catalog);
   const known = successions.length === 0 ? {} : { successions };
-  const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+  const newest = catalog.backups.findLast((backup) => backup.generationId === generationId && backup.suspect === undefined);
   if (newest === undefined) return known;
   const { id, clusterId, revision, raftTerm, time } = newest.manifest;
   const votersBefore = votersBeforeRestore(catalog, clusterId);

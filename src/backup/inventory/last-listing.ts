@@ -10,6 +10,7 @@ import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { decimal, id, integer, lineage, list, oneOf, onlyTrue, optional, record, text } from '../../format/json-readers.ts';
+import { fromStoredNames, toStoredNames, type WithStoredNames } from '../../format/stored-names.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
 import type { StoreContents, StoreLoss } from './losses.ts';
 
@@ -20,13 +21,22 @@ export interface LastListing {
   readonly losses: readonly StoreLoss[];
 }
 
+interface StoredListing {
+  readonly schema: number;
+  /** A digest of the stores' locations. */
+  readonly stores: string;
+  readonly contents: readonly WithStoredNames<StoreContents>[];
+  readonly newestChange?: WithStoredNames<StoredChange> | undefined;
+  readonly losses: readonly StoreLoss[];
+}
+
 const NO_LISTING: LastListing = { contents: [], losses: [] };
 /** A repair takes seconds, but an operator must still find out what removes backups. */
 const LOSS_REPORTED_MS = 6 * 3_600_000;
 const SCHEMA = 1;
 const MAX_ENTRIES = 1_000_000;
 
-const readContents = record<StoreContents>({
+const readContents = record<WithStoredNames<StoreContents>>({
   store: text,
   lineage,
   backups: list(
@@ -44,21 +54,25 @@ const readLoss = record<StoreLoss>({
   message: text,
   irreplaceable: optional(id),
 });
-const readFields = record<LastListing & { readonly schema: number; readonly stores: string }>({
+const readFields = record<StoredListing>({
   schema: integer,
   stores: text,
   contents: list(readContents, MAX_ENTRIES),
-  newestChange: optional(record<StoredChange>({ lineage, revision: decimal, storedMs: integer })),
+  newestChange: optional(record<WithStoredNames<StoredChange>>({ lineage, revision: decimal, storedMs: integer })),
   losses: list(readLoss, MAX_ENTRIES),
 });
 
 /** A file that is missing, damaged or about other stores counts as empty. */
 export async function readLastListing(cluster: ClusterConfig, { config, now }: Pick<JobContext, 'config' | 'now'>): Promise<LastListing> {
   try {
-    const { schema, stores, ...listing } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
+    const { schema, stores, contents, newestChange, losses } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
     if (schema !== SCHEMA || stores !== digestOfStores(cluster, config)) return NO_LISTING;
     const isRecent = ({ foundMs }: StoreLoss): boolean => Math.abs(now().getTime() - foundMs) < LOSS_REPORTED_MS;
-    return { ...listing, losses: listing.losses.filter(isRecent) };
+    return {
+      contents: contents.map(fromStoredNames),
+      newestChange: newestChange && fromStoredNames(newestChange),
+      losses: losses.filter(isRecent),
+    };
   } catch {
     return NO_LISTING;
   }
@@ -66,13 +80,19 @@ export async function readLastListing(cluster: ClusterConfig, { config, now }: P
 
 /** Never rejects. */
 export async function saveListing(
-  listing: LastListing,
+  { contents, newestChange, losses }: LastListing,
   cluster: ClusterConfig,
   { config, logger }: Pick<JobContext, 'config' | 'logger'>,
 ): Promise<void> {
-  const content = JSON.stringify({ schema: SCHEMA, stores: digestOfStores(cluster, config), ...listing });
+  const stored: StoredListing = {
+    schema: SCHEMA,
+    stores: digestOfStores(cluster, config),
+    contents: contents.map(toStoredNames),
+    newestChange: newestChange && toStoredNames(newestChange),
+    losses,
+  };
   try {
-    await replaceSmallFile(pathOf(cluster, config), `${content}\n`, { synced: false });
+    await replaceSmallFile(pathOf(cluster, config), `${JSON.stringify(stored)}\n`, { synced: false });
   } catch (error) {
     logger.warn({ err: asError(error) }, 'cannot save the listing of the stores, so the next one cannot report deleted backups');
   }

@@ -26,7 +26,7 @@ interface ListedBackup {
 /** What a restore could use in one store, from the current history of the cluster. */
 export interface StoreContents {
   readonly store: string;
-  readonly lineage: string;
+  readonly generationId: string;
   /** Oldest first. */
   readonly backups: readonly ListedBackup[];
   /** The ages at which the store expired objects. The next listing may fail to read the rules. */
@@ -51,10 +51,10 @@ export interface Listing {
   readonly changes: ClusterChanges | undefined;
 }
 
-export function contentsOf({ catalog, changes }: Listing, store: string, lineage: string): StoreContents {
-  const bases = baseBackupsOf(catalog, lineage);
+export function contentsOf({ catalog, changes }: Listing, store: string, generationId: string): StoreContents {
+  const bases = baseBackupsOf(catalog, generationId);
   const revisions = bases.map(({ manifest }) => BigInt(manifest.revision));
-  const usableChanges = rangesOn(changes, store, lineage).flatMap(({ first, last }) => {
+  const usableChanges = rangesOn(changes, store, generationId).flatMap(({ first, last }) => {
     const base = revisions.find((revision) => revision >= first - 1n && revision < last);
     return base === undefined ? [] : [{ first: String(base + 1n), last: String(last) }];
   });
@@ -67,7 +67,7 @@ export function contentsOf({ catalog, changes }: Listing, store: string, lineage
     ...(held !== undefined && { isHeld: true as const }),
   }));
   const expiry = expiryOn(catalog, store);
-  return { store, lineage, backups, backupsExpireMs: expiry?.backupsMs, changesExpireMs: expiry?.changesMs, changes: usableChanges };
+  return { store, generationId, backups, backupsExpireMs: expiry?.backupsMs, changesExpireMs: expiry?.changesMs, changes: usableChanges };
 }
 
 /** @param listing must include the store */
@@ -110,7 +110,7 @@ function retiredBackupIds({ store, backups, backupsExpireMs }: StoreContents, ca
 }
 
 /** Any host may prune, so the rules decide whether a removal was one of ours. */
-function lostBackupIds({ store, lineage, backups }: StoreContents, catalog: Catalog, policy: ClusterPolicy): string[] {
+function lostBackupIds({ store, generationId, backups }: StoreContents, catalog: Catalog, policy: ClusterPolicy): string[] {
   const intact = new Set(catalog.backups.filter((backup) => isIntactOn(backup, store)).map(({ id }) => id));
   const gone = backups.filter(({ id }) => !intact.has(id));
   const goneIds = new Set(gone.map(({ id }) => id));
@@ -118,10 +118,10 @@ function lostBackupIds({ store, lineage, backups }: StoreContents, catalog: Cata
   if (gone.length === 0 || isEmptyPolicy(rules)) return [...goneIds];
 
   const remaining = catalog.backups.filter(({ id }) => !goneIds.has(id));
-  const timeOf = (backup: Backup): number => (backup.manifest.lineage === lineage ? timeAmong(gone, backup) : backup.asOfMs);
+  const timeOf = (backup: Backup): number => (backup.generationId === generationId ? timeAmong(gone, backup) : backup.asOfMs);
   const all: RetentionBackup[] = [
     ...remaining.map((backup) => ({ ...retentionBackup(backup, true), timeMs: timeOf(backup) })),
-    ...gone.map((backup) => ({ ...backup, lineage, verified: true, suspect: false })),
+    ...gone.map((backup) => ({ ...backup, generationId, verified: true, suspect: false })),
   ];
   const newestFirst = all.toSorted((a, b) => b.timeMs - a.timeMs);
   const reasonsToKeep = reasonsByRule(newestFirst, rules);
@@ -140,13 +140,13 @@ function timeAmong(gone: readonly ListedBackup[], { asOfMs, manifest }: Backup):
 
 function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, nowMs: number): StoreLoss | undefined {
   if (changes === undefined) return undefined;
-  const { store, lineage } = before;
-  const windowAfter = windowStart(catalog, changes.segments, lineage, changes.keepMs, nowMs);
+  const { store, generationId } = before;
+  const windowAfter = windowStart(catalog, changes.segments, generationId, changes.keepMs, nowMs);
   const unexpiredAfter = lastExpirableRevision(before, catalog, nowMs);
   if (windowAfter === undefined || unexpiredAfter === undefined) return undefined;
   const keptAfter = windowAfter > unexpiredAfter ? windowAfter : unexpiredAfter;
 
-  const present = rangesOn(changes, store, lineage);
+  const present = rangesOn(changes, store, generationId);
   for (const range of before.changes) {
     const first = BigInt(range.first) > keptAfter ? BigInt(range.first) : keptAfter + 1n;
     const hole = firstHoleIn({ first, last: BigInt(range.last) }, present);
@@ -162,13 +162,13 @@ function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, now
  * @returns undefined if all changes may have expired
  */
 function lastExpirableRevision(
-  { store, lineage, backups, changesExpireMs }: StoreContents,
+  { store, generationId, backups, changesExpireMs }: StoreContents,
   catalog: Catalog,
   nowMs: number,
 ): bigint | undefined {
   const expireAfterMs = expiryOn(catalog, store)?.changesMs ?? changesExpireMs;
   const isOld = ({ timeMs }: { readonly timeMs: number }): boolean => hasExpired(timeMs, expireAfterMs, nowMs);
-  const bases = baseBackupsOf(catalog, lineage);
+  const bases = baseBackupsOf(catalog, generationId);
   if (!backups.some(isOld) && !bases.some(isOld)) return 0n;
   const firstYoung = bases.find((backup) => !isOld(backup));
   return firstYoung && BigInt(firstYoung.manifest.revision);
@@ -182,8 +182,8 @@ function firstHoleIn(expected: RevisionRange, present: readonly RevisionRange[])
   return { first, last: next === undefined ? expected.last : next.first - 1n };
 }
 
-function rangesOn(changes: ClusterChanges | undefined, store: string, lineage: string): RevisionRange[] {
-  return coverage(changes?.segments.filter((segment) => segment.lineage === lineage && segment.stores.includes(store)) ?? []);
+function rangesOn(changes: ClusterChanges | undefined, store: string, generationId: string): RevisionRange[] {
+  return coverage(changes?.segments.filter((segment) => segment.generationId === generationId && segment.stores.includes(store)) ?? []);
 }
 
 function isIntactOn(backup: Backup, store: string): boolean {

@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { keyOfData, keyOfManifest, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, sampleManifest, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, sampleManifest, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { segmentKey } from '../../changes/segments/segments.ts';
@@ -44,7 +44,7 @@ function open() {
     return seedBackup(stores, { time: new Date(DAY_START + hour * HOUR).toISOString(), revision: String(hour * 100), lineage: history });
   }
   function record(first: bigint, last: bigint): string {
-    const key = segmentKey('prod', { lineage, first, last, encrypted: false }, random);
+    const key = segmentKey('prod', { generationId: lineage, first, last, encrypted: false }, random);
     for (const store of stores) store.objects.set(key, { body: Buffer.alloc(9), modified: new Date(DAY_START + 1.5 * HOUR) });
     return key;
   }
@@ -56,6 +56,15 @@ function remove(stores: readonly MemoryStore[], ...keys: string[]): void {
   for (const store of stores) for (const key of keys) store.objects.delete(key);
 }
 
+test('the saved listing keeps the field names of earlier releases', async () => {
+  const { list, backUp, record, stateDir } = open();
+  backUp(1);
+  record(101n, 105n);
+  await list();
+  const saved: unknown = JSON.parse(readFileSync(join(stateDir, 'listings', 'prod.json'), 'utf8'));
+  expect(saved).toMatchObject({ contents: [{ lineage }, { lineage }], newestChange: { lineage } });
+});
+
 describe('lost backups', () => {
   test('are reported for six hours, although a new backup came before the listing', async () => {
     const { stores, list, listLosses, backUp, clock } = open();
@@ -63,7 +72,7 @@ describe('lost backups', () => {
     const { id } = backUp(2);
     await list();
     for (const store of stores) store.objects.clear();
-    backUp(3, LINEAGE_TWO);
+    backUp(3, GENERATION_TWO);
     expect(await listLosses()).toEqual(stores.map(({ name }) => `store ${name} has lost 2 backups, of which the newest is ${id}`));
     clock.nowMs += 5 * HOUR;
     expect(await listLosses()).toHaveLength(2);
@@ -154,7 +163,7 @@ describe('the change log', () => {
   test('is broken if an upload vanishes before any listing', async () => {
     const { list, backUp, clock } = open();
     backUp(1);
-    const uploaded = { lineage, revision: '105', storedMs: clock.nowMs };
+    const uploaded = { generationId: lineage, revision: '105', storedMs: clock.nowMs };
     expect((await list({ uploaded })).changeLogBreak).toEqual({ restorable: '100', stored: uploaded });
     expect((await list()).losses).toMatchObject([{ message: 'store local has lost changes after revision 100' }, { store: 'bucket' }]);
   });

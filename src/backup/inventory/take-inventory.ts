@@ -1,6 +1,6 @@
 /** Gathers what the inventory of a configured cluster needs: from the stores, and from the files of this host. */
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
-import { generationFor } from '../../catalog/history/generations.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
@@ -11,7 +11,7 @@ import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { contentsOf, type Listing, lossAfter, lossesSince } from './losses.ts';
-import { probeGeneration } from '../../changes/own-generation.ts';
+import { probeOwner } from '../../changes/probe-owner.ts';
 
 export interface InventoryRequest {
   /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
@@ -94,7 +94,7 @@ async function listStores(
     cache: catalogCache(context.config),
     timeoutMs: graceMs === undefined ? undefined : () => graceMs,
   });
-  const catalog = await probeGeneration(listed, context);
+  const catalog = await probeOwner(listed, context);
   if (cluster.changes.keepMs === undefined) return { catalog, changes: undefined };
   return readChangesAndBases(stores, catalog, context);
 }
@@ -117,13 +117,13 @@ function compare(before: LastListing, listing: Listing, cluster: ClusterConfig, 
 
   // A store that was not listed is compared when it responds again.
   const contents = before.contents.filter(({ store }) => unlisted.has(store));
-  const lineage = generationFor(catalog, request.clusterId)?.lineage;
+  const generationId = generationFor(catalog, request.clusterId)?.id;
   for (const store of cluster.backup.stores) {
-    if (lineage !== undefined && !unlisted.has(store)) contents.push(contentsOf(listing, store, lineage));
+    if (generationId !== undefined && !unlisted.has(store)) contents.push(contentsOf(listing, store, generationId));
   }
 
   const known = [before.newestChange, request.uploaded].filter((change) => change !== undefined);
-  const newestChange = changes && newestChangeOf(catalog, changes, lineage, known);
+  const newestChange = changes && newestChangeOf(catalog, changes, generationId, known);
   const broken = changes && newestChange && breakBefore(newestChange, catalog, changes);
   // The segment has come and gone between two listings.
   const isBreakUnreported = broken !== undefined && found.length === 0 && !before.losses.some(({ kind }) => kind === 'changes');

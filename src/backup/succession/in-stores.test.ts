@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE } from '../../../test/support/backups/manifests.ts';
 import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { type MemoryStore, memoryStore } from '../../../test/support/stores/memory-store.ts';
@@ -49,7 +49,11 @@ describe('the stores show that a cluster still writes', () => {
   }
 
   function addSegment({ objects }: MemoryStore, first: bigint): void {
-    const key = segmentKey('prod', { lineage: LINEAGE_ONE, first, last: first + 9n, encrypted: false }, (length) => new Uint8Array(length));
+    const key = segmentKey(
+      'prod',
+      { generationId: GENERATION_ONE, first, last: first + 9n, encrypted: false },
+      (length) => new Uint8Array(length),
+    );
     objects.set(key, { body: Buffer.alloc(1), modified: NOW });
   }
 

@@ -1,13 +1,14 @@
 /** Reads and writes the succession records in the stores. A store that is down is a result, never an error. */
-import { type FactOutcome, writeAcceptance } from '../../catalog/facts.ts';
-import { successionsOf } from '../../catalog/history/successions.ts';
+import { announcementsIn } from '../../catalog/generations/announcements.ts';
+import { type FactOutcome, writeGenerationFact } from '../../catalog/facts.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { factContext } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { checksPrefix } from '../../format/object-keys.ts';
 import { isKnownTo, mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
 import { withStores } from '../../store/stores.ts';
@@ -71,17 +72,22 @@ async function publishTo(store: Store, cluster: string, records: readonly Succes
   for (const succession of records.filter((each) => !isKnownTo(successionsOf(present), each))) {
     if (present.trust !== undefined && facts.signer === undefined)
       throw new WardenError('refused', 'this host has no signing.key, so the record would be ignored');
-    const about = { lineage: IMPORTED_LINEAGE, clusterId: succession.successor };
-    const isAnnounced = present.acceptances.some(({ kind, clusterId }) => kind === 'restore' && clusterId === about.clusterId);
+    const clusterId = succession.successor;
+    const isAnnounced = announcementsIn(present.facts).some((each) => each.clusterId === clusterId);
     // Releases that do not know successions accept the new cluster by this fact.
-    if (!isAnnounced && winnerOf(succession) === succession.successor)
-      await writeAcceptance([store], cluster, { kind: 'restore', ...about }, facts);
-    [outcome] = await writeAcceptance([store], cluster, { kind: 'succession', ...about, succession }, facts);
+    if (!isAnnounced && winnerOf(succession) === clusterId)
+      await writeGenerationFact(
+        [store],
+        cluster,
+        { kind: 'restore-without-record', sourceGenerationId: IMPORTED_GENERATION, clusterId },
+        facts,
+      );
+    [outcome] = await writeGenerationFact([store], cluster, { kind: 'succession', clusterId, record: succession }, facts);
   }
   return outcome ?? { store: store.name, error: undefined };
 }
 
-async function readFacts(store: Store, cluster: string, context: StoresContext): Promise<Pick<Catalog, 'acceptances' | 'trust'>> {
+async function readFacts(store: Store, cluster: string, context: StoresContext): Promise<Pick<Catalog, 'facts' | 'trust'>> {
   const objects = await Array.fromAsync(store.list(checksPrefix(cluster, 'generations'), { signal: context.signal }));
   // This partial listing must not replace the cache of the whole catalog.
   const cache = { open: () => undefined };

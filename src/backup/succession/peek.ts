@@ -1,5 +1,5 @@
 /** Assesses a cluster for a command that has not listed the stores, and must work without them. */
-import { acceptedClusterIds } from '../../catalog/history/generations.ts';
+import { acceptedClusterIds } from '../../catalog/generations/cluster-ids.ts';
 import { readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { accessOf } from '../../etcd/client/access.ts';

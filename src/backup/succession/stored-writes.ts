@@ -100,10 +100,10 @@ async function readWrites(
       .filter((each) => each.manifest.clusterId === clusterId && !isImported(each) && each.suspect === undefined)
       .map((each) => ({ ...each, store })),
   );
-  const lineage = own.toSorted((a, b) => a.asOfMs - b.asOfMs).at(-1)?.manifest.lineage;
+  const generationId = own.toSorted((a, b) => a.asOfMs - b.asOfMs).at(-1)?.generationId;
   const writes = [
     ...own
-      .filter(({ manifest }) => manifest.lineage === lineage)
+      .filter((backup) => backup.generationId === generationId)
       .map(({ store, manifest, timeMs }): StoredWrite => ({
         kind: 'backup',
         store: store.name,
@@ -112,7 +112,7 @@ async function readWrites(
       })),
     ...listed.flatMap(({ store, segments }) =>
       segments
-        .filter((segment) => segment.lineage === lineage)
+        .filter((segment) => segment.generationId === generationId)
         .map(({ last, storedMs }): StoredWrite => ({ kind: 'changes', store: store.name, revision: last, timeMs: storedMs })),
     ),
   ];

@@ -1,6 +1,6 @@
 /** Assesses a cluster for a command that has listed the stores. The daemon has only an inventory, and does not load the catalog. */
-import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
-import { clusterIdsIn, successionsOf } from '../../catalog/history/successions.ts';
+import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
+import { clusterIdsIn, successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { newestBackupOf, newestPointAfter } from '../../changes/newest-point.ts';
 import type { Segment } from '../../changes/segments/segments.ts';

@@ -1,5 +1,5 @@
 /** Avoids a second snapshot when another process has taken the requested backup. */
-import { backupsOfCluster } from '../../catalog/history/successions.ts';
+import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -7,7 +7,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { canReuseBackup } from './concurrent-backup.ts';
-import type { LineageAssignment } from './generation.ts';
+import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
 import type { BackupRun } from './backup-run.ts';
 
@@ -45,7 +45,11 @@ export async function recordSlot({ request, coordination, context, callerSignal 
 }
 
 /** @returns the backup that another process took while this one waited for the lock, if it satisfies the request */
-export function reuseConcurrentBackup(run: BackupRun, assignment: LineageAssignment, initialView: ClusterView): BackupResult | undefined {
+export function reuseConcurrentBackup(
+  run: BackupRun,
+  assignment: GenerationAssignment,
+  initialView: ClusterView,
+): BackupResult | undefined {
   const { request, cluster, lock, context } = run;
   if (lock.waitedFor === undefined || assignment.parent === undefined) return undefined;
   if (request.acceptLessProtection === true) return undefined;

@@ -11,7 +11,7 @@ import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { Destinations } from './destinations.ts';
-import type { HistoryRequest, LineageAssignment } from './generation.ts';
+import type { HistoryRequest, GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';
 
@@ -86,7 +86,7 @@ export interface SnapshotRun extends BackupRun {
   readonly view: ClusterView;
   readonly catalog: Catalog;
   /** Preliminary, because it rests on the member statuses. The history check refines it with the snapshot's records. */
-  readonly assignment: LineageAssignment;
+  readonly assignment: GenerationAssignment;
 }
 
 /** Starts the timeout. The caller must close `coordination`. */

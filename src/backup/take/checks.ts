@@ -3,7 +3,7 @@
  * snapshot. What is found here becomes a warning, or marks the backup as suspect.
  */
 import { randomBytes } from 'node:crypto';
-import { earlierLineages } from '../../catalog/history/generations.ts';
+import { earlierGenerationIds } from '../../catalog/generations/states.ts';
 import { type LastRecorded, readLastRecorded } from '../../changes/last-recorded.ts';
 import { asError } from '../../errors.ts';
 import { isMajorityDown } from '../../etcd/cluster/presence.ts';
@@ -53,7 +53,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
   // This reads a file for every process, so the stream does not wait for it.
   const sharedDeviceCheck = warnOfSharedDevice(run, directory);
   const v2DataWarning = findV2Data(access, view, signal);
-  const proof = new BackupProof({ cluster, access, view, catalog, lineage: assignment.lineage, directory, context });
+  const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
   const identityRevision = await ensureIdentityRevision(run);
   const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, context);
   const historyCheck = new HistoryCheck({
@@ -84,7 +84,7 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const verdict = await finishProof(run, checks, streamed);
 
   const { assignment, history } = historyCheck;
-  const follows = earlierLineages(run.catalog, assignment.lineage);
+  const follows = earlierGenerationIds(run.catalog, assignment.generationId);
   return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
 }
 

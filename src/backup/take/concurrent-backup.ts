@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
-import { type LineageAssignment } from './generation.ts';
+import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /**
@@ -11,7 +11,7 @@ import { observedClusterOf } from '../../changes/observed-cluster.ts';
  * @param initialView the cluster state when the command started
  */
 export function canReuseBackup(
-  { parent: newest, accepts }: Pick<LineageAssignment, 'parent' | 'accepts'>,
+  { parent: newest, accepts }: Pick<GenerationAssignment, 'parent' | 'accepts'>,
   initialView: ClusterView,
   { backup, encryption, signing }: Pick<ClusterConfig, 'backup' | 'encryption' | 'signing'>,
   label: string | undefined = backup.label,

@@ -19,7 +19,8 @@ import type { Head } from '../../mvcc/head.ts';
 import { daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { pruneCluster } from '../cleanup/prune.ts';
-import { assignLineage } from './generation.ts';
+import { assignGeneration } from '../../catalog/generations/assignment.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { HistoryCheck } from './history-check.ts';
 
 const { signal } = new AbortController();
@@ -112,16 +113,16 @@ async function backUp(etcd: Etcd, store: MemoryStore, catalog: Catalog, at: numb
   const view = viewOf(etcd);
   const random = seededBytes(at % 1_000_003);
   try {
-    const assignment = assignLineage(catalog, view, request, random);
+    const assignment = assignGeneration(catalog, observedClusterOf(view), request, random);
     const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision: undefined, random, signal });
     const [member] = view.members;
     const file = await fileOf(etcd);
     await check.evaluate(file, headOf(etcd), { status: (member as { status: MemberStatus }).status, drawbacks: [] }, false);
     await check.recordFingerprints(file, headOf(etcd));
-    const { lineage, parent } = check.assignment;
+    const { generationId, parent } = check.assignment;
     return seedBackup([store], {
       time: new Date(at).toISOString(),
-      lineage,
+      lineage: generationId,
       parent: parent?.id,
       raftTerm: '2',
       revision: String(etcd.revision),
@@ -230,7 +231,7 @@ test('if the records of one member differ from the last backup, a second member 
   const candidate = { status: (view.members[0] as { status: MemberStatus }).status, drawbacks: [] };
   const request = { cluster: 'prod', onNewGeneration: 'refuse', acceptCluster: false } as const;
   const checked = async (second: Etcd) => {
-    const assignment = assignLineage(catalog, view, request, seededBytes(1));
+    const assignment = assignGeneration(catalog, observedClusterOf(view), request, seededBytes(1));
     const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision: undefined, random: seededBytes(1), signal });
     await expect(check.evaluate(await fileOf(damaged), headOf(damaged), candidate, true)).rejects.toMatchObject({ code: 'history-broken' });
     await check.evaluate(await fileOf(second), headOf(second), candidate, true);
@@ -246,7 +247,7 @@ test('a backup does not continue a history if the cluster has lost changes that 
   const before = written(fresh('etcd'), 20, random);
   await backUp(before, store, await read(store), START, false);
   const catalog = await readCatalog([store], 'prod', { signal });
-  const { lineage, clusterId } = catalog.backups[0]!.manifest;
+  const { lineage: generationId, clusterId } = catalog.backups[0]!.manifest;
   const recorded = written(before, 30, random);
   const salt = saltOf({ cluster: 'prod', clusterId });
   const tail = new Tail(salt);
@@ -256,8 +257,8 @@ test('a backup does not continue a history if the cluster has lost changes that 
   const relationOf = async (etcd: Etcd, records: readonly string[], ended: boolean) => {
     const view = viewOf(etcd);
     const request = { cluster: 'prod', onNewGeneration: 'open', acceptCluster: false } as const;
-    const assignment = assignLineage(catalog, view, request, seededBytes(1));
-    const last = Promise.resolve({ lineage, revision: recorded.revision, records, salt, ended });
+    const assignment = assignGeneration(catalog, observedClusterOf(view), request, seededBytes(1));
+    const last = Promise.resolve({ generationId, revision: recorded.revision, records, salt, ended });
     const options = { catalog, view, assignment, request, identityRevision: undefined, random: seededBytes(1), signal, recorded: last };
     const check = new HistoryCheck(options);
     const [member] = view.members;

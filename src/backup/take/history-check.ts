@@ -8,7 +8,7 @@ import type { Candidate, ClusterView } from '../../etcd/types.ts';
 import type { RandomBytes } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
-import { refineAssignment, type LineageAssignment, type HistoryRequest } from './generation.ts';
+import { refineAssignment, type GenerationAssignment, type HistoryRequest } from '../../catalog/generations/assignment.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** If no record of the newest backup is left, earlier ones are compared. */
@@ -21,7 +21,7 @@ export interface HistoryCheckOptions {
   readonly catalog: Catalog;
   readonly view: ClusterView;
   /** The preliminary assignment, based on the member statuses. */
-  readonly assignment: LineageAssignment;
+  readonly assignment: GenerationAssignment;
   readonly request: HistoryRequest;
   /** The revision of etcd-warden's identity key, which never changes. Undefined if the key could not be written. */
   readonly identityRevision: bigint | undefined;
@@ -37,7 +37,7 @@ export class HistoryCheck {
   readonly #clusterId: string;
   readonly #salt: string;
   #hasDiffered = false;
-  #assignment: LineageAssignment;
+  #assignment: GenerationAssignment;
   #raftIndex = 0n;
   #records: readonly string[] = [];
 
@@ -48,7 +48,7 @@ export class HistoryCheck {
     this.#salt = saltOf({ cluster: options.request.cluster, clusterId: this.#clusterId });
   }
 
-  get assignment(): LineageAssignment {
+  get assignment(): GenerationAssignment {
     return this.#assignment;
   }
 
@@ -111,7 +111,7 @@ export class HistoryCheck {
     const ended = await this.#compareChangeLog(records, head);
     if (ended !== undefined) return ended;
     let comparison: Comparison | undefined;
-    for (const { id, manifest } of comparableBackups(catalog, assignment.lineage)) {
+    for (const { id, manifest } of comparableBackups(catalog, assignment.generationId)) {
       if (hasRestartedRaftLog(head, manifest)) {
         const before = `at backup ${id} it was ${manifest.history?.raftIndex} for revision ${manifest.revision}`;
         const reason = `the raft index ${head.consistentIndex} is too low for revision ${head.revision}: ${before}`;
@@ -128,7 +128,7 @@ export class HistoryCheck {
   async #compareChangeLog(records: Bucket, head: Head): Promise<Comparison | undefined> {
     const { assignment, signal } = this.#options;
     const recorded = await this.#options.recorded;
-    if (recorded?.lineage !== assignment.lineage) return undefined;
+    if (recorded?.generationId !== assignment.generationId) return undefined;
     const isComparable = recorded.salt === this.#salt;
     const comparison = await compareFingerprints(isComparable ? recorded.records : [], records, head, { salt: this.#salt, signal });
     if (comparison.kind === 'other') return { kind: 'other', reason: `${comparison.reason} as in the change log` };
@@ -156,8 +156,8 @@ function hasRestartedRaftLog({ revision, consistentIndex }: Head, before: Manife
 }
 
 /** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */
-function comparableBackups({ backups }: Catalog, lineage: string): Backup[] {
-  const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
+function comparableBackups({ backups }: Catalog, generationId: string): Backup[] {
+  const own = backups.filter((backup) => backup.generationId === generationId);
   const discontinuity = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');
   return own
     .slice(Math.max(0, discontinuity))

@@ -1,6 +1,6 @@
 /** Lists the stores before a backup, and updates that listing afterwards. */
 import { withNewBackup } from '../../catalog/assemble.ts';
-import { detectGeneration } from '../../catalog/history/generations.ts';
+import { detectGeneration } from '../../catalog/generations/continuity.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { trustOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -46,7 +46,7 @@ export function warnIfSuperseded(run: BackupRun, catalog: Catalog, view: Cluster
 export function catalogForRetention(
   { cluster, catalog }: SnapshotRun,
   { manifest, signer, snapshot }: UnpublishedBackup,
-  { result, acceptances }: PublishedBackup,
+  { result, facts }: PublishedBackup,
 ): Catalog | undefined {
   const isSigned = signer !== undefined;
   const isTrusted = isSigned || trustOf(cluster) === undefined;
@@ -55,5 +55,5 @@ export function catalogForRetention(
   const lacksFiles = result.warnings.some(({ code }) => code === 'files-missing');
   const isIntact = !isDamaged && !lacksFiles && result.suspect === undefined;
   if (!isTrusted || !hasAllStores || !isIntact) return undefined;
-  return withNewBackup(catalog, manifest, acceptances, isSigned);
+  return withNewBackup(catalog, manifest, facts, isSigned);
 }

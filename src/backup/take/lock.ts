@@ -1,5 +1,5 @@
 /** Probes the members, and acquires the lock of the cluster that they belong to. */
-import { detectGeneration } from '../../catalog/history/generations.ts';
+import { detectGeneration } from '../../catalog/generations/continuity.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { notesOf } from '../../etcd/cluster/cluster-view.ts';
 import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';

@@ -8,7 +8,7 @@ import type { Head } from '../../mvcc/head.ts';
 import { toolName } from '../../version.ts';
 import type { AttemptResult, EncodedSnapshot } from './attempt.ts';
 import type { FilesResult } from '../files/files.ts';
-import type { LineageAssignment } from './generation.ts';
+import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import type { StreamedSnapshot } from './member-snapshot.ts';
 import type { BackupVerdict } from './proof.ts';
 import type { StoreResult } from './uploads.ts';
@@ -40,7 +40,7 @@ type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
 /** A checked snapshot that is not yet visible in any store. */
 export interface CheckedSnapshot {
   readonly streamed: StreamedSnapshot;
-  readonly assignment: LineageAssignment;
+  readonly assignment: GenerationAssignment;
   readonly follows: readonly string[];
   /** No client has written to the database. */
   readonly isEmpty: boolean;
@@ -78,7 +78,7 @@ export function composeManifest(
     ...(label === undefined ? {} : { label }),
     clusterId: hex(status.clusterId),
     clusterIdAtEnd: hex(clusterIdAtEnd),
-    lineage: assignment.lineage,
+    lineage: assignment.generationId,
     ...(assignment.parent === undefined ? {} : { parent: assignment.parent.id }),
     ...(follows.length === 0 ? {} : { follows }),
     member: { id: hex(status.memberId), name: status.name, endpoint: status.endpoint, role: status.role },

@@ -26,7 +26,7 @@ export interface ProofContext {
   readonly access: ClusterAccess;
   readonly view: ClusterView;
   readonly catalog: Catalog;
-  readonly lineage: string;
+  readonly generationId: string;
   readonly directory: string;
   readonly context: JobContext;
 }
@@ -121,8 +121,8 @@ export class BackupProof {
 
   /** An earlier disagreement persists until its members agree or leave the cluster. */
   #remainingDisagreement({ proof, disagreement }: Verdict): Pick<Verdict, 'disagreement'> {
-    const { catalog, lineage, view } = this.#proofContext;
-    const before = proofHistory(catalog, lineage).disagreement;
+    const { catalog, generationId, view } = this.#proofContext;
+    const before = proofHistory(catalog, generationId).disagreement;
     if (disagreement !== undefined || proof === undefined || before === undefined) return {};
     const present = view.members.map(({ id, name }) => ({ id: hex(id), name: name || hex(id) }));
     // A replaced member has a new ID, and got its data from the other members.

@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { SnapshotRun } from './backup-run.ts';
-import { backupsOfCluster } from '../../catalog/history/successions.ts';
+import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 
 /** A key that cannot be loaded is only a warning, because a backup without a signature is better than none. */
 export function openSigner(run: SnapshotRun): Signer | undefined {

@@ -1,10 +1,11 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
 import { createHash, randomBytes } from 'node:crypto';
-import { writeAcceptance } from '../../catalog/facts.ts';
+import type { NewFact } from '../../catalog/generations/facts.ts';
+import { factsOfBackup } from '../../catalog/generations/assignment.ts';
+import { writeGenerationFact } from '../../catalog/facts.ts';
 import { hex } from '../../etcd/ids.ts';
-import { FACT_SCHEMA } from '../../format/facts.ts';
 import type { Signer } from '../../format/sshsig.ts';
-import type { Acceptance, Manifest } from '../../format/types.ts';
+import type { Manifest } from '../../format/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
@@ -18,7 +19,7 @@ import type { StoreResult } from './uploads.ts';
 import { recordSlot } from './already-taken.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import type { StoreSpace } from './space.ts';
-import { generationsOutlivedBy } from '../../catalog/history/running.ts';
+import { generationsOutlivedBy } from '../../catalog/generations/states.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { rulesByStore } from '../../retention/stores.ts';
 
@@ -35,8 +36,10 @@ export interface UnpublishedBackup {
 export interface PublishedBackup {
   readonly result: BackupResult;
   /** The facts about generations that were stored with the backup. */
-  readonly acceptances: readonly Acceptance[];
+  readonly facts: readonly DatedFact[];
 }
+
+type DatedFact = NewFact & { readonly time: string };
 
 export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSnapshot): Manifest {
   const { request, cluster, view } = run;
@@ -73,7 +76,7 @@ function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: Check
       `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: \`${accept}\``,
     );
   }
-  for (const clone of generationsOutlivedBy(run.catalog, assignment.lineage))
+  for (const clone of generationsOutlivedBy(run.catalog, assignment.generationId))
     run.warn(
       'other-cluster',
       `another cluster (${clone.clusterId}) has stored backups under this name since ${clone.firstId}; they are now used only by their ID`,
@@ -90,20 +93,21 @@ function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: Check
  */
 export async function publishBackup(run: SnapshotRun, backup: UnpublishedBackup, space: StoreSpace): Promise<PublishedBackup> {
   const { manifest, snapshot, files } = backup;
-  const acceptances = generationFactsOf(backup, run.catalog, run.context.now());
-  const [stores] = await Promise.all([publishOnStores(run, backup, acceptances, space), files?.storeSeparately()]);
+  const time = run.context.now().toISOString();
+  const facts = factsOfBackup(run.catalog, snapshot.assignment, manifest).map((fact) => ({ ...fact, time }));
+  const [stores] = await Promise.all([publishOnStores(run, backup, facts, space), files?.storeSeparately()]);
 
   const result = resultOf(manifest, snapshot, stores, performance.now() - run.startedMs, files?.result());
   const { id, revision, outcome, storedBytes, durationMs } = result;
   const provedBy = manifest.proof?.members;
   run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy }, LOG_MESSAGES.backupPublished);
-  return { result, acceptances };
+  return { result, facts };
 }
 
 async function publishOnStores(
   run: SnapshotRun,
   backup: UnpublishedBackup,
-  acceptances: readonly Acceptance[],
+  facts: readonly DatedFact[],
   space: StoreSpace,
 ): Promise<StoreResult[]> {
   const { destinations } = run;
@@ -130,8 +134,8 @@ async function publishOnStores(
     progress,
     async beforeManifest(store) {
       await files?.storeOn(store);
-      // A crash before the manifest is written is harmless: the acceptance of a lineage without backups has no effect.
-      for (const acceptance of acceptances) await storeAcceptance(run, store, acceptance, signer);
+      // A crash before the manifest is written is harmless: the acceptance of a generation without backups has no effect.
+      for (const fact of facts) await storeFact(run, store, fact, signer);
     },
     freeUpSpace: space.canFreeUp ? space.freeUpAfterFailedWrite.bind(space) : undefined,
     uploadTo,
@@ -152,18 +156,7 @@ async function publishOnStores(
   return destinations.results(published);
 }
 
-/** Records the clones that this backup reveals, and the generation that the caller accepts with it. */
-function generationFactsOf({ manifest, snapshot }: UnpublishedBackup, catalog: SnapshotRun['catalog'], now: Date): Acceptance[] {
-  const common = { schema: FACT_SCHEMA, time: now.toISOString(), tool: toolName, backup: manifest.id };
-  const clones = generationsOutlivedBy(catalog, manifest.lineage);
-  const facts = clones.map(({ lineage, clusterId }): Acceptance => ({ ...common, kind: 'clone', lineage, clusterId }));
-  const reason = snapshot.assignment.accepts;
-  if (reason !== undefined) facts.push({ ...common, kind: 'accept', lineage: manifest.lineage, clusterId: manifest.clusterId, reason });
-  return facts;
-}
-
-async function storeAcceptance(run: SnapshotRun, store: Store, acceptance: Acceptance, signer: Signer | undefined): Promise<void> {
-  const { schema: _schema, time, tool, ...fields } = acceptance;
-  const options = { tool, now: new Date(time), random: randomBytes, signal: run.context.signal, signer };
-  await writeAcceptance([store], run.cluster.name, fields, options);
+async function storeFact({ cluster, context }: SnapshotRun, store: Store, fact: DatedFact, signer: Signer | undefined): Promise<void> {
+  const options = { tool: toolName, now: new Date(fact.time), random: randomBytes, signal: context.signal, signer };
+  await writeGenerationFact([store], cluster.name, fact, options);
 }

@@ -11,7 +11,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { Candidate, ClusterView, Divergence, Side } from '../../etcd/types.ts';
 import { DIVERGED_WARNING, divergedWarningOf } from '../../format/released-texts.ts';
 import type { Verdict } from '../../verify/proof/verdict.ts';
-import type { LineageAssignment } from './generation.ts';
+import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 
 export class SideChoice {
   readonly #sides: Divergence;
@@ -22,9 +22,9 @@ export class SideChoice {
   /** These candidates are accepted only if they continue it. Each stands for its side. */
   readonly #trials = new Map<Candidate, Side>();
 
-  constructor(sides: Divergence, { backups }: Pick<Catalog, 'backups'>, { lineage }: Pick<LineageAssignment, 'lineage'>) {
+  constructor(sides: Divergence, { backups }: Pick<Catalog, 'backups'>, { generationId }: Pick<GenerationAssignment, 'generationId'>) {
     this.#sides = sides;
-    this.#reference = backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+    this.#reference = backups.findLast((backup) => backup.generationId === generationId && backup.suspect === undefined);
     const backedUp = BigInt(this.#reference?.manifest.revision ?? 0);
     this.#refuted = new Set(sides.filter(({ revision }) => revision < backedUp));
   }
@@ -88,7 +88,11 @@ export class SideChoice {
 }
 
 /** A divergence lasts while one of its members does not respond. With a proof, `BackupProof` carries it over instead. */
-export function withUnseenDivergence<T extends Verdict>(verdict: T, view: ClusterView, { parent }: Pick<LineageAssignment, 'parent'>): T {
+export function withUnseenDivergence<T extends Verdict>(
+  verdict: T,
+  view: ClusterView,
+  { parent }: Pick<GenerationAssignment, 'parent'>,
+): T {
   if (parent === undefined || divergedWarningOf(parent.manifest) === undefined || verdict.proof !== undefined) return verdict;
   const disagreement = unrepaired(parent.manifest.disagreement, view);
   const unseen = view.members.filter((member) => !member.reachable && disagreement?.members.includes(labelOf(member)) === true);

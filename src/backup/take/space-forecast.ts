@@ -62,7 +62,7 @@ function growthOf(run: SnapshotRun, store: string, storedBytes: number): { reado
   }
   const held = run.catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.data === 'present'));
   // The rules count each generation separately, so the backups of earlier ones do not make way.
-  const replaceable = held.filter(({ manifest }) => manifest.lineage === run.assignment.lineage);
+  const replaceable = held.filter((backup) => backup.generationId === run.assignment.generationId);
   const replaceableBytes = replaceable.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0);
   const kept = keptCountOf(policy, intervalMs ?? HOUR_MS);
   return {

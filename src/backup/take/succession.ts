@@ -1,7 +1,7 @@
 /** Applies to a backup what is known about recoveries of its cluster. */
 import { withSuccessions } from '../../catalog/assemble.ts';
-import { generationFor } from '../../catalog/history/generations.ts';
-import { relativesOf, successionsOf } from '../../catalog/history/successions.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
+import { relativesOf, successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';

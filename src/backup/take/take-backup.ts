@@ -16,7 +16,7 @@ import { type BackupHooks, type BackupRequest, type BackupRun, openRun, type Sna
 import { buildKeyIndex } from './build-index.ts';
 import { finishChecks, startChecks } from './checks.ts';
 import { startReadingHostFiles } from './host-files.ts';
-import { chooseLineage } from './lineage.ts';
+import { chooseGeneration } from './generation.ts';
 import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
 import { probeAgainIfStale, probeAndLock } from './lock.ts';
 import { openSigner, warnOfLessProtection } from './protection.ts';
@@ -53,7 +53,7 @@ async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
     warnIfSuperseded(run, listed, initialView);
     // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
     const view = await probeAgainIfStale(run, listed, initialView);
-    const { catalog, assignment } = await chooseLineage(run, listed, view);
+    const { catalog, assignment } = await chooseGeneration(run, listed, view);
 
     if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
     const reused = reuseConcurrentBackup(run, assignment, initialView);

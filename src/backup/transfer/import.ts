@@ -18,7 +18,7 @@ import { isEncrypted } from '../../catalog/safeguards.ts';
 import { type Catalog, isImported } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
-import { IMPORTED_LINEAGE, newId } from '../../format/ids.ts';
+import { IMPORTED_GENERATION, newId } from '../../format/ids.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { sanitizeText } from '../../format/manifest.ts';
 import type { Signer } from '../../format/sshsig.ts';
@@ -218,7 +218,7 @@ function composeImportManifest(
     ...(label === undefined ? {} : { label }),
     clusterId: '0',
     clusterIdAtEnd: '0',
-    lineage: IMPORTED_LINEAGE,
+    lineage: IMPORTED_GENERATION,
     // The file does not contain the server version, only the storage version and the cluster version.
     etcdVersion: releaseOf(head),
     ...(head.storageVersion === undefined ? {} : { storageVersion: head.storageVersion }),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { readCatalog } from '../read.ts';
 import type { Backup } from '../types.ts';
 
@@ -10,7 +10,7 @@ async function imported(...files: readonly (readonly [name: string, modified: st
   const store = memoryStore('local');
   for (const [index, [name, modified, time = modified]] of files.entries()) {
     const origin = { name, sha256: 'e'.repeat(64), modified, members: 1 };
-    seedBackup([store], { time, lineage: IMPORTED_LINEAGE, revision: String(10 + index), history: undefined, imported: origin });
+    seedBackup([store], { time, lineage: IMPORTED_GENERATION, revision: String(10 + index), history: undefined, imported: origin });
   }
   return (await readCatalog([store], 'prod', { signal: new AbortController().signal })).backups;
 }

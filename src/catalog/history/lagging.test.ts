@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { HistoryRelation } from '../../format/types.ts';
 import { findBackup } from '../find.ts';
@@ -29,7 +29,7 @@ describe('backups of a lagging survivor', () => {
 
   test('do not push out the backup with the newer data, even when they are accepted', async () => {
     const { store, ids, read } = hourly(at(11, 'first'), at(5, 'unknown'));
-    seedAcceptance([store], { lineage: LINEAGE_ONE, backup: ids[1]! });
+    seedAcceptance([store], { lineage: GENERATION_ONE, backup: ids[1]! });
     expect(retentionView(await read(), 'local').pins).toMatchObject([{ id: ids[0] }]);
   });
 
@@ -48,8 +48,8 @@ describe('backups of a lagging survivor', () => {
   test('are not confused with the backups of a restored cluster', async () => {
     const { ids, read } = hourly(
       at(11, 'first'),
-      { ...at(5, 'other'), lineage: LINEAGE_TWO },
-      { ...at(6, 'unknown'), lineage: LINEAGE_TWO },
+      { ...at(5, 'other'), lineage: GENERATION_TWO },
+      { ...at(6, 'unknown'), lineage: GENERATION_TWO },
     );
     expect(findBackup(await read(), 'latest').id).toBe(ids[2]);
   });

@@ -9,18 +9,19 @@ import type { Backup } from '../types.ts';
  * @param backups oldest first
  */
 export function withLaggingMarked(backups: readonly Backup[]): Backup[] {
-  const discontinuousLineages = new Set<string>();
-  const newestByLineage = new Map<string, Backup>();
+  const discontinuousGenerations = new Set<string>();
+  const newestByGeneration = new Map<string, Backup>();
   return backups.map((backup) => {
-    const { lineage, revision, history } = backup.manifest;
-    if (history?.relation === 'unknown') discontinuousLineages.add(lineage);
+    const { generationId } = backup;
+    const { revision, history } = backup.manifest;
+    if (history?.relation === 'unknown') discontinuousGenerations.add(generationId);
 
-    const newest = newestByLineage.get(lineage);
+    const newest = newestByGeneration.get(generationId);
     const hasLowerRevision = newest !== undefined && BigInt(revision) < BigInt(newest.manifest.revision);
-    if (hasLowerRevision && discontinuousLineages.has(lineage)) return { ...backup, behind: newest.id };
+    if (hasLowerRevision && discontinuousGenerations.has(generationId)) return { ...backup, behind: newest.id };
 
     const isRestorable = backup.supersededBy === undefined && backup.copies.some(({ verified }) => verified);
-    if (isRestorable) newestByLineage.set(lineage, backup);
+    if (isRestorable) newestByGeneration.set(generationId, backup);
     return backup;
   });
 }

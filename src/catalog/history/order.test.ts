@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
@@ -44,7 +44,7 @@ test('backups of the same revision are ordered by time', async () => {
 test('backups of a restored cluster are newer, although their revision is lower', async () => {
   const catalog = await catalogOf(
     { time: '2026-11-22T10:00:00.000Z', revision: '900' },
-    { time: '2026-11-22T11:00:00.000Z', revision: '20', lineage: LINEAGE_TWO, clusterId: 'b' },
+    { time: '2026-11-22T11:00:00.000Z', revision: '20', lineage: GENERATION_TWO, clusterId: 'b' },
   );
   expect(revisions(catalog)).toEqual(['900', '20']);
 });
@@ -84,14 +84,14 @@ test('the raft index orders backups between which clients wrote nothing', async 
 });
 
 test('a restored cluster is newer than the old cluster if its manifests record that, even if its clock is behind', async () => {
-  const restored = { revision: '3', lineage: LINEAGE_TWO, clusterId: 'b' };
+  const restored = { revision: '3', lineage: GENERATION_TWO, clusterId: 'b' };
   const old = { time: '2026-11-20T10:00:00.000Z', revision: '900' };
-  const known = await catalogOf(old, { time: '2026-11-10T10:00:00.000Z', ...restored, follows: [LINEAGE_ONE] });
+  const known = await catalogOf(old, { time: '2026-11-10T10:00:00.000Z', ...restored, follows: [GENERATION_ONE] });
   expect(revisions(known)).toEqual(['900', '3']);
   expect(findBackup(known, 'latest').manifest.revision).toBe('3');
-  expect(known.generations.map(({ lineage, orderUnknown }) => [lineage, orderUnknown])).toEqual([
-    [LINEAGE_ONE, undefined],
-    [LINEAGE_TWO, undefined],
+  expect(known.generations.map(({ id, isOrderKnown }) => [id, isOrderKnown])).toEqual([
+    [GENERATION_ONE, true],
+    [GENERATION_TWO, true],
   ]);
 });
 
@@ -99,9 +99,9 @@ test('without that record, the order of histories is unknown if one of their tim
   const { generations } = await catalogOf(
     { time: '2026-11-20T10:00:00.000Z', revision: '900' },
     { time: '2026-11-19T10:00:00.000Z', revision: '901' },
-    { time: '2026-11-21T10:00:00.000Z', revision: '3', lineage: LINEAGE_TWO, clusterId: 'b' },
+    { time: '2026-11-21T10:00:00.000Z', revision: '3', lineage: GENERATION_TWO, clusterId: 'b' },
   );
-  expect(generations.map(({ orderUnknown }) => orderUnknown)).toEqual([true, undefined]);
+  expect(generations.map(({ isOrderKnown }) => isOrderKnown)).toEqual([false, true]);
 });
 
 test('a time selects only backups that were definitely taken by then', async () => {

@@ -18,7 +18,7 @@ export function sortByDataAge<T extends Listed>(
   backups: readonly T[],
   isParallel: (backup: T) => boolean = () => false,
 ): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
-  const groups = Map.groupBy(backups, (backup) => (isParallel(backup) ? backup.manifest.lineage : ''));
+  const groups = Map.groupBy(backups, (backup) => (isParallel(backup) ? backup.generationId : ''));
   const known = new Map<T, TimeBounded<T>>();
   for (const sequence of [...groups.values()].flatMap(sequencesOf))
     for (const bounded of withTimeBounds(sequence, ({ timeMs }) => timeMs)) known.set(bounded.item, bounded);
@@ -45,17 +45,17 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
   const reliable = backups.filter((backup) => !isImported(backup) && backup.suspect === undefined);
   const histories = new Map(
     Array.from(
-      Map.groupBy(reliable, ({ manifest }) => manifest.lineage),
-      ([lineage, own]) => [lineage, byContent(own)],
+      Map.groupBy(reliable, (backup) => backup.generationId),
+      ([generationId, own]) => [generationId, byContent(own)],
     ),
   );
   const sequences: T[][] = [];
   let last: string | undefined;
-  for (const lineage of lineagesInOrder(histories)) {
-    const own = histories.get(lineage)!;
+  for (const generationId of generationIdsInOrder(histories)) {
+    const own = histories.get(generationId)!;
     if (last !== undefined && earlierOf(own).has(last)) sequences.at(-1)!.push(...own);
     else sequences.push([...own]);
-    last = lineage;
+    last = generationId;
   }
   return sequences;
 }
@@ -64,27 +64,30 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
  * A manifest lists the histories that precede its own. Where that list is missing, the first backup whose timestamp is
  * consistent with its own history decides.
  */
-function lineagesInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
+function generationIdsInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
   if (histories.size === 1) return [...histories.keys()];
   const left = new Map(
-    Array.from(histories, ([lineage, own]) => {
+    Array.from(histories, ([generationId, own]) => {
       const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
-      return [lineage, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
+      return [generationId, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
     }),
   );
   const order: string[] = [];
   while (left.size > 0) {
     const candidates = [...left].toSorted(([, a], [, b]) => a.startedMs - b.startedMs);
     // Damaged manifests could form a cycle. In that case the time decides.
-    const [next] = candidates.find(([, { earlier }]) => ![...left.keys()].some((lineage) => earlier.has(lineage))) ?? candidates[0]!;
+    const [next] =
+      candidates.find(([, { earlier }]) => ![...left.keys()].some((generationId) => earlier.has(generationId))) ?? candidates[0]!;
     order.push(next);
     left.delete(next);
   }
   return order;
 }
 
-function earlierOf(backups: readonly Pick<Backup, 'manifest'>[]): ReadonlySet<string> {
-  return new Set(backups.flatMap(({ manifest }) => (manifest.follows ?? []).filter((lineage) => lineage !== manifest.lineage)));
+function earlierOf(backups: readonly Pick<Backup, 'generationId' | 'manifest'>[]): ReadonlySet<string> {
+  return new Set(
+    backups.flatMap((backup) => (backup.manifest.follows ?? []).filter((generationId) => generationId !== backup.generationId)),
+  );
 }
 
 /**
@@ -93,17 +96,17 @@ function earlierOf(backups: readonly Pick<Backup, 'manifest'>[]): ReadonlySet<st
  * @param backups sorted by the age of their data
  */
 export function isCertainlyBefore(
-  backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
+  backups: readonly Pick<Backup, 'generationId' | 'manifest' | 'timeMs' | 'doubt'>[],
   earlier: string,
   later: string,
 ): boolean {
-  const [before, after] = [earlier, later].map((lineage) => backups.filter(({ manifest }) => manifest.lineage === lineage));
+  const [before, after] = [earlier, later].map((generationId) => backups.filter((backup) => backup.generationId === generationId));
   if (earlierOf(after!).has(earlier)) return true;
   if ([...before!, ...after!].some(({ doubt }) => doubt !== undefined)) return false;
   return Math.max(...before!.map(({ timeMs }) => timeMs)) <= Math.min(...after!.map(({ timeMs }) => timeMs));
 }
 
-/** Sorts the backups of one lineage by their data. The raft index increases even while clients write nothing. */
+/** Sorts the backups of one generation by their data. The raft index increases even while clients write nothing. */
 function byContent<T extends Listed>(backups: readonly T[]): T[] {
   const stretches = stretchesOf(backups);
   return backups
@@ -124,7 +127,7 @@ function byContent<T extends Listed>(backups: readonly T[]): T[] {
 }
 
 /**
- * Numbers the parts of a lineage that definitely share one history: a discontinuity starts a new part, and every other backup
+ * Numbers the parts of a generation that definitely share one history: a discontinuity starts a new part, and every other backup
  * belongs to the part of its parent.
  * @param backups sorted by ID
  */

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { keyOfManifest, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import { FACT_MAX_BYTES, MAX_OBJECTS } from '../../format/facts.ts';
 import { encodeManifest } from '../../format/manifest.ts';
-import { writeAcceptance } from '../facts.ts';
+import { writeGenerationFact } from '../facts.ts';
 import { readCatalog } from '../read.ts';
 import { findUnsigned, signBackup, signGenerations, signObjects } from './sign-existing.ts';
 
@@ -16,11 +16,16 @@ const trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
 test('signs manifests with their checks, and signs earlier acceptances', async () => {
   const stores = [memoryStore('a'), memoryStore('b')];
   const first = seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' });
-  const second = seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'ab' });
+  const second = seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'ab' });
   // There are more checks than one fact can list, so the newest are signed.
   for (let day = 1; day <= MAX_OBJECTS + 5; day += 1)
     seedCheck(stores, { id: first.id, kind: 'verify', level: 'content', time: new Date(Date.UTC(2026, 10, 1, day)).toISOString() });
-  await writeAcceptance(stores, 'prod', { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'ab' }, { ...facts, signer: undefined });
+  await writeGenerationFact(
+    stores,
+    'prod',
+    { kind: 'acceptance', generationId: GENERATION_TWO, clusterId: 'ab', backup: undefined, reason: undefined },
+    { ...facts, signer: undefined },
+  );
   const before = await readCatalog(stores, 'prod', { signal });
   const unsigned = await findUnsigned(stores, 'prod', trustedSigner, undefined, signal);
   expect(unsigned.backups.map(({ backup, trusted }) => [backup.id, trusted])).toEqual([

@@ -1,14 +1,16 @@
 /** Signs backups that were stored without a signature, or were signed with a different key. */
+import { isAccepted, isClone } from '../generations/states.ts';
 import { WardenError } from '../../errors.ts';
 import { FACT_MAX_BYTES, MAX_OBJECTS } from '../../format/facts.ts';
 import { checksPrefix, parseKey } from '../../format/object-keys.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Store } from '../../store/types.ts';
 import { assembleCatalog } from '../assemble.ts';
-import { type FactContext, type FactOutcome, writeAcceptance, writeCheck } from '../facts.ts';
+import { type FactContext, type FactOutcome, writeGenerationFact, writeCheck } from '../facts.ts';
 import { scanStore, type StoreScan } from '../scan.ts';
 import { trustedScans } from './trust.ts';
-import type { Backup, Catalog, Generation, Trust } from '../types.ts';
+import type { Backup, Catalog, Trust } from '../types.ts';
+import type { Generation } from '../generations/types.ts';
 
 export interface UnsignedObjects {
   /** The cluster has no backup at all. */
@@ -46,17 +48,18 @@ export async function findUnsigned(
   const signedBy = (keys: ReadonlySet<string>): Catalog => assembleCatalog(cluster, trustedScans(scans, cluster, { keys, except: [] }), []);
   const signed = signedBy(new Set([publicKey]));
   const trusted = new Set(signedBy(trust?.keys ?? new Set()).backups.map(({ id }) => id));
-  const stateIn = ({ generations }: Catalog, lineage: string): Generation | undefined =>
-    generations.find((each) => each.lineage === lineage);
-  const accepted = all.generations.findLast((each) => each.accepted);
+  const isSigned = (generation: Generation, has: (generation: Generation) => boolean): boolean =>
+    signed.generations.some((each) => each.id === generation.id && has(each));
+  const isReleased = (generation: Generation): boolean => generation.isReleased;
+  const accepted = all.generations.findLast(isAccepted);
   return {
     isEmpty: all.backups.length === 0,
     backups: all.backups
       .filter(({ id }) => !signed.backups.some((backup) => backup.id === id))
       .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans) })),
-    accepted: accepted === undefined || stateIn(signed, accepted.lineage)?.accepted === true ? undefined : accepted,
-    released: all.generations.filter(({ lineage, released }) => released && stateIn(signed, lineage)?.released !== true),
-    clones: all.generations.filter(({ lineage, clone }) => clone === true && stateIn(signed, lineage)?.clone !== true),
+    accepted: accepted === undefined || isSigned(accepted, isAccepted) ? undefined : accepted,
+    released: all.generations.filter((each) => isReleased(each) && !isSigned(each, isReleased)),
+    clones: all.generations.filter((each) => isClone(each) && !isSigned(each, isClone)),
   };
 }
 
@@ -103,14 +106,14 @@ export async function signGenerations(
 ): Promise<void> {
   const reason = 'accepted before signatures were checked';
   if (accepted !== undefined) {
-    const { lineage, clusterId, firstId } = accepted;
-    const newest = backups.findLast(({ backup }) => backup.manifest.lineage === lineage)?.backup.id ?? firstId;
-    await writeAcceptance(stores, cluster, { kind: 'accept', lineage, clusterId, backup: newest, reason }, context);
+    const { id: generationId, clusterId, firstId } = accepted;
+    const newest = backups.findLast(({ backup }) => backup.generationId === generationId)?.backup.id ?? firstId;
+    await writeGenerationFact(stores, cluster, { kind: 'acceptance', generationId, clusterId, backup: newest, reason }, context);
   }
-  for (const { lineage, clusterId } of released)
-    await writeAcceptance(stores, cluster, { kind: 'release', lineage, clusterId, reason }, context);
-  for (const { lineage, clusterId, firstId } of clones)
-    await writeAcceptance(stores, cluster, { kind: 'clone', lineage, clusterId, backup: firstId }, context);
+  for (const { id: generationId, clusterId } of released)
+    await writeGenerationFact(stores, cluster, { kind: 'release', generationId, clusterId, reason }, context);
+  for (const { id: generationId, clusterId, firstId } of clones)
+    await writeGenerationFact(stores, cluster, { kind: 'clone', generationId, clusterId, backup: firstId }, context);
 }
 
 /**

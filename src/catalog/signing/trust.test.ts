@@ -1,12 +1,13 @@
+import { isAccepted } from '../generations/states.ts';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { keyOfManifest, seedBackup } from '../../../test/support/backups/backups.ts';
-import { sampleManifest, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { sampleManifest, seededBytes, sampleRestore } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import { encodeManifest } from '../../format/manifest.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
-import { writeAcceptance, writeCheck, type FactContext } from '../facts.ts';
+import { writeGenerationFact, writeCheck, type FactContext } from '../facts.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { signObjects } from './sign-existing.ts';
@@ -109,18 +110,23 @@ describe('with trusted keys', () => {
 
   test('only signed acceptances for the same cluster accept a generation', async () => {
     backup('2026-11-23T10:00:00.000Z', trustedSigner, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
-    const accept = { kind: 'accept', lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' } as const;
-    const accepted = async (): Promise<boolean> => (await read()).generations.at(-1)!.accepted;
-    await writeAcceptance(stores, 'prod', accept, facts());
-    await writeAcceptance(stores, 'test', accept, facts(trustedSigner));
+    const accept = { kind: 'acceptance', generationId: 'zyxwvtsrqpnmkjhg', clusterId: 'ab', backup: undefined, reason: undefined } as const;
+    const accepted = async (): Promise<boolean> => isAccepted((await read()).generations.at(-1)!);
+    await writeGenerationFact(stores, 'prod', accept, facts());
+    await writeGenerationFact(stores, 'test', accept, facts(trustedSigner));
     for (const { objects } of stores)
       for (const [key, object] of objects) if (key.startsWith('test/')) objects.set(key.replace('test/', 'prod/'), object);
     expect(await accepted()).toBe(false);
-    await writeAcceptance(stores, 'prod', accept, facts(trustedSigner));
+    await writeGenerationFact(stores, 'prod', accept, facts(trustedSigner));
     expect(await accepted()).toBe(true);
     // A restore on a host without the signing key still causes a warning at the next restore.
-    await writeAcceptance(stores, 'prod', { ...accept, kind: 'restore' }, facts());
-    expect(await read()).toMatchObject({ acceptances: [{ kind: 'accept' }], everyRestore: [{ kind: 'restore' }, { kind: 'restore' }] });
+    await writeGenerationFact(
+      stores,
+      'prod',
+      { kind: 'restore', sourceGenerationId: accept.generationId, clusterId: 'ab', record: sampleRestore({ clusterId: 'ab' }) },
+      facts(),
+    );
+    expect(await read()).toMatchObject({ facts: [{ kind: 'acceptance' }], everyRestore: [{ kind: 'restore' }, { kind: 'restore' }] });
   });
 
   test('a signed list of objects accepts older backups with their checks, byte for byte', async () => {

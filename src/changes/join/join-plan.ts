@@ -9,7 +9,7 @@ export interface JoinPlan<S> {
   readonly covered: readonly { readonly segment: S; readonly by: S }[];
 }
 
-type Joinable = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
+type Joinable = Pick<Segment, 'key' | 'generationId' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
 
 /** Segments that were stored in the same period are joined. */
 const PERIOD_MS = 4 * HOUR_MS;
@@ -26,7 +26,7 @@ export function planJoins<S extends Joinable>(segments: readonly S[], encrypted:
   const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + SETTLE_MS <= nowMs;
   const covered: { segment: S; by: S }[] = [];
   const groups: S[][] = [];
-  for (const own of Map.groupBy(segments, ({ lineage }) => lineage).values()) {
+  for (const own of Map.groupBy(segments, ({ generationId }) => generationId).values()) {
     let widest: S | undefined;
     let group: S[] = [];
     let bytes = 0;

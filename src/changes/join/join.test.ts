@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { LINEAGE_ONE, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { decodeStream } from '../../archive/decode.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
@@ -26,7 +26,7 @@ let names = 0;
 
 /** Stores the revisions from `first` to `last`, one minute apart. */
 async function seed(store: MemoryStore, first: number, last: number, recipients: readonly string[] = [], text = ''): Promise<string> {
-  const header = { schema: 1, tool: 'test', cluster: 'prod', clusterId: 'a', lineage: LINEAGE_ONE, first: String(first) };
+  const header = { schema: 1, tool: 'test', cluster: 'prod', clusterId: 'a', lineage: GENERATION_ONE, first: String(first) };
   const entries = [encodeHeader(header)];
   for (let main = BigInt(first); main <= BigInt(last); main += 1n) {
     const value = encodeKeyValue({
@@ -40,7 +40,7 @@ async function seed(store: MemoryStore, first: number, last: number, recipients:
     entries.push(encodeRecordStart(encodeRevision({ main, sub: 0n, tombstone: false }), value.length), value);
     entries.push(encodeTime(START + Number(main) * MINUTE, main));
   }
-  const range = { lineage: LINEAGE_ONE, first: BigInt(first), last: BigInt(last), encrypted: recipients.length > 0 };
+  const range = { generationId: GENERATION_ONE, first: BigInt(first), last: BigInt(last), encrypted: recipients.length > 0 };
   const key = segmentKey('prod', range, random);
   const archiveWriter = await createArchiveWriter({
     spoolPath: join(directory, String((names += 1))),

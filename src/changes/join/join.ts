@@ -143,14 +143,14 @@ async function writeJoined(
   options: JoinOptions,
 ): Promise<string | undefined> {
   const { signal, recipients } = options;
-  const { lineage, first } = group[0]!;
+  const { generationId, first } = group[0]!;
   const { last } = group.at(-1)!;
   // The same segments get the same name in every store, so that the results are copies of each other.
   const digest = createHash('sha256')
     .update(group.map(({ key }) => key).join('\n'))
     .digest();
   const encrypted = recipients.length > 0;
-  const key = segmentKey(cluster, { lineage, first, last, encrypted }, (length) => digest.subarray(0, length));
+  const key = segmentKey(cluster, { generationId, first, last, encrypted }, (length) => digest.subarray(0, length));
   const directory = join(options.directory, JOINING_DIRECTORY);
   await makeOwnedDirectory(directory);
   const spoolPath = join(directory, `${store.name}-${process.pid}.tmp`);
@@ -161,7 +161,7 @@ async function writeJoined(
     await writeEntries(
       archiveWriter,
       readGroupEntries(store, group, parts, options),
-      { cluster, lineage, first, last, tool: toolName },
+      { cluster, generationId, first, last, tool: toolName },
       signer,
     );
     const file = await finishSelfChecking(archiveWriter);

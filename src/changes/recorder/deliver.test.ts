@@ -23,13 +23,13 @@ const value = encodeKeyValue({
 });
 
 async function record(path: string, revision: bigint, ageMs: number): Promise<void> {
-  const lineage = '0123456789abcdef';
+  const generationId = '0123456789abcdef';
   const localSegment = new LocalSegment(path, {
     schema: SEGMENT_SCHEMA,
     tool: 'test',
     cluster: 'prod',
     clusterId: '1',
-    lineage,
+    lineage: generationId,
     first: String(revision),
   });
   void localSegment.append([encodeRecord(encodeRevision({ main: revision, sub: 0n, tombstone: false }), value)], revision, 1);

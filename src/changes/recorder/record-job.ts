@@ -181,22 +181,22 @@ class RecordJob {
     const pending = join(this.#directory, PENDING);
     const isNewNeed = start.need !== undefined && start.need !== this.#state?.need;
     if (start.adopt !== undefined) await this.#adopt(pending, start.adopt);
-    else if (start.lineage !== undefined || isNewNeed) await rm(pending, { recursive: true, force: true });
+    else if (start.generationId !== undefined || isNewNeed) await rm(pending, { recursive: true, force: true });
     const same = this.#state?.clusterId === clusterId && this.#break?.reason !== 'other-history' ? this.#state : undefined;
     const { term = 0n, index = 0n, authRevision } = same ?? {};
     const known = same?.recorded === start.last ? (same.records ?? []) : [];
     const records = known.length > 0 ? known : await this.#readRecords(start);
     const left = start.need?.reason === 'other-history' ? abandonedHistory(this.#state) : undefined;
     this.#recorder = undefined;
-    const { lineage, last: recorded, need } = start;
-    this.#state = { clusterId, lineage, recorded, term, index, authRevision, need, records, ended: left };
+    const { generationId, last: recorded, need } = start;
+    this.#state = { clusterId, generationId, recorded, term, index, authRevision, need, records, ended: left };
     await writeRecordingState(this.#directory, this.#state);
     this.#break = undefined;
     if (isNewNeed) this.#announce(start.need);
     const ended = new AbortController();
     this.#recorder = new Recorder({
       access: accessOf(this.#cluster),
-      lineage: start.lineage,
+      generationId: start.generationId,
       clusterId,
       last: start.last,
       raft: { term, index },
@@ -215,7 +215,7 @@ class RecordJob {
       limit: this.#limit.signal,
     });
     this.#problem = undefined;
-    logger.info({ after: String(start.last), lineage: start.lineage }, 'recording the change log');
+    logger.info({ after: String(start.last), lineage: start.generationId }, 'recording the change log');
     const watching = Promise.all([this.#watch(ended), this.#recordCheckpoints(this.#recorder, ended.signal)]);
     try {
       return await this.#recorder.run();
@@ -242,7 +242,7 @@ class RecordJob {
     const areStoresUnreachable = stored.unreachable.length === this.#stores.changes.length;
     const nowMs = now().getTime();
     const segments = [...stored.segments, ...this.#uploads.queued.map((segment) => ({ ...segment, storedMs: nowMs }))].filter(
-      ({ lineage }) => lineage === backup?.lineage,
+      ({ generationId }) => generationId === backup?.generationId,
     );
     const start = chooseStart({
       ...observed,
@@ -259,25 +259,25 @@ class RecordJob {
   }
 
   /** Reads the fingerprints of the last changes, which another daemon may have recorded. Empty if this host cannot read them. */
-  async #readRecords({ lineage, last }: Start): Promise<readonly string[]> {
-    if (lineage === undefined) return [];
+  async #readRecords({ generationId, last }: Start): Promise<readonly string[]> {
+    if (generationId === undefined) return [];
     const { changes } = this.#stores;
     const signal = this.#stop;
     try {
       const { segments } = await readStoredChanges(changes, this.#cluster.name, signal);
-      const newest = segments.filter((segment) => segment.lineage === lineage && segment.last === last).at(-1);
+      const newest = segments.filter((segment) => segment.generationId === generationId && segment.last === last).at(-1);
       if (newest !== undefined)
         return (await readTail([newest], { stores: changes, identities: await loadIdentities(this.#cluster), signal })).records;
     } catch (error) {
       this.#context.logger.debug({ error: asError(error) }, 'cannot compare the end of the change log with the cluster');
     }
-    return this.#backup?.lineage === lineage && this.#backup.revision === last ? (this.#backup.records ?? []) : [];
+    return this.#backup?.generationId === generationId && this.#backup.revision === last ? (this.#backup.records ?? []) : [];
   }
 
-  /** Assigns the changes that were waiting for a backup to the lineage of that backup. */
-  async #adopt(pending: string, lineage: string): Promise<void> {
+  /** Assigns the changes that were waiting for a backup to the generation of that backup. */
+  async #adopt(pending: string, generationId: string): Promise<void> {
     for (const name of (await readdir(pending).catch((): string[] => [])).toSorted())
-      await this.#uploads.encode(join(pending, name), lineage);
+      await this.#uploads.encode(join(pending, name), generationId);
     void this.#uploads.send();
   }
 
@@ -304,7 +304,7 @@ class RecordJob {
     this.#report();
   }
 
-  /** Polls for changed users, and ends the range when a new backup determines the lineage of the changes. */
+  /** Polls for changed users, and ends the range when a new backup determines the generation of the changes. */
   async #watch(ended: AbortController): Promise<void> {
     let polledMs = performance.now();
     for (; !ended.signal.aborted && !this.#stop.aborted; await this.#sleep(BACKUP_POLL_MS, ended.signal)) {
@@ -316,7 +316,7 @@ class RecordJob {
       }
       if (this.#state?.need === undefined && performance.now() - polledMs < IDLE_BACKUP_POLL_MS) continue;
       polledMs = performance.now();
-      if (await this.#pollForNewLineage()) ended.abort();
+      if (await this.#pollForNewGeneration()) ended.abort();
     }
   }
 
@@ -330,8 +330,8 @@ class RecordJob {
     }
   }
 
-  /** Whether a new backup changes the lineage of the changes. */
-  async #pollForNewLineage(): Promise<boolean> {
+  /** Whether a new backup changes the generation of the changes. */
+  async #pollForNewGeneration(): Promise<boolean> {
     const { config, logger } = this.#context;
     try {
       const signal = this.#stop;
@@ -343,11 +343,11 @@ class RecordJob {
       );
       if (backup === undefined || this.#state === undefined) return false;
       this.#backup = backup;
-      const { need, lineage } = this.#state;
+      const { need, generationId } = this.#state;
       const isMet = need !== undefined && meetsNeed(backup, need);
-      if (lineage === undefined) return isMet;
+      if (generationId === undefined) return isMet;
       if (isMet) this.#save({ need: undefined });
-      return backup.lineage !== lineage;
+      return backup.generationId !== generationId;
     } catch (error) {
       if (!this.#stop.aborted) logger.debug({ error: asError(error) }, 'cannot check for a new backup');
       return false;
@@ -385,7 +385,7 @@ class RecordJob {
       revision: String(spool?.taken ?? recorded),
       recordedMs: syncedMs,
       storedMs: this.#storedMs,
-      uploaded: lastUploaded && { lineage: lastUploaded.lineage, revision: String(lastUploaded.last) },
+      uploaded: lastUploaded && { generationId: lastUploaded.generationId, revision: String(lastUploaded.last) },
       waitingBytes: spool?.bytes ?? this.#uploads.bytes,
       need: need && { reason: need.reason, sinceMs: need.sinceMs },
       broken: this.#breaks,
@@ -419,8 +419,8 @@ const BREAK_DESCRIPTIONS: Readonly<Record<BackupNeed['reason'], string>> = {
 
 /** Returns the history that the cluster has diverged from, as far as it was recorded. */
 function abandonedHistory(before: RecordingState | undefined): EndedHistory | undefined {
-  if (before?.lineage === undefined) return before?.ended;
-  return { clusterId: before.clusterId, lineage: before.lineage, recorded: before.recorded, records: before.records ?? [] };
+  if (before?.generationId === undefined) return before?.ended;
+  return { clusterId: before.clusterId, generationId: before.generationId, recorded: before.recorded, records: before.records ?? [] };
 }
 
 async function readDirectorySize(directory: string): Promise<number> {

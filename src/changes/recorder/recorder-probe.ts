@@ -1,5 +1,7 @@
 /** Reads what a recorder must know about the cluster and its backups before it starts. */
-import { detectGeneration, type DetectedGeneration } from '../../catalog/history/generations.ts';
+import { liveClusterOf } from '../probe-owner.ts';
+import { identifyOwner } from '../../catalog/generations/identify.ts';
+import { detectGeneration, type DetectedGeneration } from '../../catalog/generations/continuity.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import type { Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -11,7 +13,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { NewestBackup } from './start-position.ts';
-import { type RunningCluster, withRunningGeneration } from './running-generation.ts';
+import type { RunningCluster } from '../probe-owner.ts';
 
 /**
  * Queries one member after a linearizable read, because a lagging member would look like a rollback. The read also
@@ -60,17 +62,18 @@ export async function readBackups(
     { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
   );
   if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
-  const generation = detectGeneration(await withRunningGeneration(catalog, observed, signal), observed);
+  const identified = await identifyOwner(catalog, liveClusterOf(observed, signal));
+  const generation = detectGeneration(identified, observed);
   if (generation.kind !== 'same') return { generation: generation.kind, backup: undefined };
-  const { lineage } = generation;
+  const { generationId } = generation;
   const own = catalog.backups.filter(
-    ({ manifest, state, suspect }) => manifest.lineage === lineage && state !== 'damaged' && suspect === undefined,
+    (backup) => backup.generationId === generationId && backup.state !== 'damaged' && backup.suspect === undefined,
   );
   const newest = own.at(-1);
   return {
     generation: 'same',
     backup: newest && {
-      lineage,
+      generationId,
       revision: BigInt(newest.manifest.revision),
       timeMs: newest.timeMs,
       records: newest.manifest.history?.records ?? [],

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
-import type { ObservedCluster } from '../../catalog/history/generations.ts';
+import type { ObservedCluster } from '../../catalog/generations/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberClient } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';

@@ -18,7 +18,7 @@ export type BreakReason = (typeof BREAK_REASONS)[number];
 
 /** The last change of a segment that has reached a store. */
 export interface StoredChange {
-  readonly lineage: string;
+  readonly generationId: string;
   readonly revision: string;
   readonly storedMs: number;
 }

@@ -14,7 +14,7 @@ test('no bytes are waiting once every segment has left the directory', async () 
   const spool = new SegmentSpool({
     cluster: 'main',
     clusterId: '1',
-    lineage: '20261122T100000000Z-aaaaaa',
+    generationId: '20261122T100000000Z-aaaaaa',
     last: 1n,
     directory,
     uploads,

@@ -1,6 +1,6 @@
 /**
  * The spool of a recorder. It writes changes to a local segment, and every few seconds closes that segment and uploads
- * it. While the lineage is unknown, closed segments wait in the `pending` directory.
+ * it. While the generation is unknown, closed segments wait in the `pending` directory.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ export interface SegmentSpoolOptions {
   /** The cluster ID of the history to record, in hexadecimal. */
   readonly clusterId: string;
   /** Undefined while unknown. Local segments then wait in the `pending` directory. */
-  readonly lineage: string | undefined;
+  readonly generationId: string | undefined;
   /** The newest revision that is already in the stores or the directory. */
   readonly last: bigint;
   readonly directory: string;
@@ -43,7 +43,7 @@ export interface SegmentSpoolOptions {
   readonly earlier: () => readonly string[];
 }
 
-/** The directory for local segments whose lineage is not known yet. */
+/** The directory for local segments whose generation is not known yet. */
 export const PENDING = 'pending';
 const MAX_MARKS = 10_000;
 /** Number of fingerprints at the start of each local segment. They show readers which history it continues. */
@@ -97,7 +97,7 @@ export class SegmentSpool {
   /** All changes up to this time are in a store. */
   get storedMs(): number | undefined {
     const missing =
-      this.#options.lineage === undefined ? this.#options.last + 1n : (this.#options.uploads.firstUnstored ?? this.#saved + 1n);
+      this.#options.generationId === undefined ? this.#options.last + 1n : (this.#options.uploads.firstUnstored ?? this.#saved + 1n);
     const stored = this.#marks.findLastIndex(({ revision }) => revision < missing);
     if (stored >= 0) this.#storedMs = this.#marks.splice(0, stored + 1).at(-1)?.timeMs;
     return this.#storedMs;
@@ -147,12 +147,12 @@ export class SegmentSpool {
   }
 
   async rotatePeriodically(signal: AbortSignal): Promise<void> {
-    const { everyMs, lineage, uploads } = this.#options;
+    const { everyMs, generationId, uploads } = this.#options;
     while (!signal.aborted) {
       await sleep(everyMs, undefined, { signal }).catch(() => undefined);
       this.#rotate();
       // This also catches up a store that was down.
-      if (lineage !== undefined) void uploads.send();
+      if (generationId !== undefined) void uploads.send();
     }
   }
 
@@ -164,12 +164,12 @@ export class SegmentSpool {
   }
 
   #openSegment(): OpenSegment {
-    const { cluster, clusterId, lineage, directory } = this.#options;
+    const { cluster, clusterId, generationId, directory } = this.#options;
     const first = String(this.#taken + 1n);
     // A process that is still shutting down may have a local segment that starts at the same revision.
     const name = `${first.padStart(19, '0')}-${newSuffix(randomBytes)}${LOCAL_SEGMENT_SUFFIX}`;
-    const path = lineage === undefined ? join(directory, PENDING, name) : join(directory, name);
-    const header = { schema: SEGMENT_SCHEMA, tool: toolName, cluster, clusterId, lineage: lineage ?? PENDING, first };
+    const path = generationId === undefined ? join(directory, PENDING, name) : join(directory, name);
+    const header = { schema: SEGMENT_SCHEMA, tool: toolName, cluster, clusterId, lineage: generationId ?? PENDING, first };
     return { localSegment: new LocalSegment(path, header), leaseEntries: new LeaseEntries() };
   }
 
@@ -193,7 +193,7 @@ export class SegmentSpool {
   }
 
   async #finish({ localSegment, leaseEntries }: OpenSegment, records: readonly string[]): Promise<void> {
-    const { lineage, logger, now, uploads } = this.#options;
+    const { generationId, logger, now, uploads } = this.#options;
     try {
       // A key without its lease would never expire after a restore.
       await leaseEntries.settled();
@@ -205,7 +205,7 @@ export class SegmentSpool {
       await localSegment.close();
       this.#saved = localSegment.last;
       this.#savedRecords = records;
-      if (lineage === undefined) return;
+      if (generationId === undefined) return;
       await uploads.encode(localSegment.path);
       this.#closedBytes -= localSegment.bytes;
       void uploads.send();
@@ -217,12 +217,12 @@ export class SegmentSpool {
   }
 
   #warn(): void {
-    const { limitBytes = Infinity, logger, lineage } = this.#options;
+    const { limitBytes = Infinity, logger, generationId } = this.#options;
     const isHalf = this.bytes >= limitBytes / 2;
     if (isHalf && !this.#warned)
       logger.warn(
         { bytes: this.bytes, limit: limitBytes },
-        `the change log directory is half full because ${lineage === undefined ? 'there is no base backup' : 'uploads to a store are failing'}; recording stops at ${formatBytes(limitBytes)}`,
+        `the change log directory is half full because ${generationId === undefined ? 'there is no base backup' : 'uploads to a store are failing'}; recording stops at ${formatBytes(limitBytes)}`,
       );
     this.#warned = isHalf;
   }

@@ -1,5 +1,5 @@
 /** Decides where a recorder starts or resumes, and whether a new backup is needed. Pure. */
-import type { DetectedGeneration } from '../../catalog/history/generations.ts';
+import type { DetectedGeneration } from '../../catalog/generations/continuity.ts';
 import { WardenError } from '../../errors.ts';
 import type { Break } from './revision-chain.ts';
 import type { BackupNeed, RecordingState } from '../recorder-state.ts';
@@ -8,7 +8,7 @@ import type { RevisionRange } from '../segments/segments.ts';
 
 /** The newest usable backup of the current generation. */
 export interface NewestBackup {
-  readonly lineage: string;
+  readonly generationId: string;
   readonly revision: bigint;
   readonly timeMs: number;
   /** The fingerprints of the backup. */
@@ -22,7 +22,7 @@ export interface StartInputs {
   /** Undefined if no store responds. */
   readonly generation: DetectedGeneration['kind'] | undefined;
   readonly backup: NewestBackup | undefined;
-  /** The recorded ranges of the backup's lineage, oldest first. */
+  /** The recorded ranges of the backup's generation, oldest first. */
   readonly ranges: readonly RevisionRange[];
   readonly state: RecordingState | undefined;
   /** Why the last recording of this process stopped. */
@@ -32,11 +32,11 @@ export interface StartInputs {
 
 export interface Start {
   /** Undefined until there is a backup. The changes wait in the local directory until then. */
-  readonly lineage: string | undefined;
+  readonly generationId: string | undefined;
   /** The revision before the first one to record. */
   readonly last: bigint;
   readonly need: BackupNeed | undefined;
-  /** The lineage to assign to the changes that were waiting for a backup. */
+  /** The generation to assign to the changes that were waiting for a backup. */
   readonly adopt: string | undefined;
 }
 
@@ -64,8 +64,8 @@ function knownOf({ clusterId, generation, backup, state }: StartInputs): Known {
   const base = generation === 'same' ? backup : undefined;
   if (saved === undefined) return { saved, base, need: undefined, adopt: undefined };
   if (saved.need !== undefined && !meetsNeed(base, saved.need)) return { saved, base, need: saved.need, adopt: undefined };
-  const wasPending = saved.lineage === undefined;
-  return { saved, base, need: undefined, adopt: wasPending ? base?.lineage : undefined };
+  const wasPending = saved.generationId === undefined;
+  return { saved, base, need: undefined, adopt: wasPending ? base?.generationId : undefined };
 }
 
 function choosePosition(inputs: StartInputs, known: Known): Position {
@@ -76,11 +76,11 @@ function choosePosition(inputs: StartInputs, known: Known): Position {
   if (broken?.reason === 'jump' || broken?.reason === 'compacted') {
     const last = broken.next - 1n;
     // A backup that was taken in the meantime closes the gap, because it holds the changes up to its revision.
-    if (base !== undefined && base.revision >= last) return { lineage: base.lineage, last, need };
+    if (base !== undefined && base.revision >= last) return { generationId: base.generationId, last, need };
     return startPending(broken.reason, last, nowMs);
   }
 
-  const isStillPending = saved !== undefined && saved.lineage === undefined && adopt === undefined;
+  const isStillPending = saved !== undefined && saved.generationId === undefined && adopt === undefined;
   if (isStillPending) {
     if (broken?.reason === 'folder-full') return startPending('folder-full', revision, nowMs);
     return resumeSaved(saved);
@@ -97,24 +97,24 @@ function choosePosition(inputs: StartInputs, known: Known): Position {
 
 /** Requests a backup. Until it exists, the changes after `last` are pending: they wait in the local directory. */
 function startPending(reason: BreakReason, last: bigint, nowMs: number): Position {
-  return { lineage: undefined, last, need: { reason, sinceMs: nowMs, from: last + 1n } };
+  return { generationId: undefined, last, need: { reason, sinceMs: nowMs, from: last + 1n } };
 }
 
-function resumeSaved({ lineage, recorded, need }: RecordingState): Position {
-  return { lineage, last: recorded, need };
+function resumeSaved({ generationId, recorded, need }: RecordingState): Position {
+  return { generationId, last: recorded, need };
 }
 
 /** Resumes at the end of the base's change log, or at the base itself if it has none. */
 function resumeStored(base: NewestBackup, { ranges, broken, nowMs }: StartInputs, { saved, need, adopt }: Known): Position {
-  const { lineage } = base;
+  const { generationId } = base;
   const lastStored = ranges.at(-1)?.last;
   const last = lastStored ?? base.revision;
-  if (broken?.reason === 'folder-full') return { lineage, last, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n } };
-  if (saved === undefined || adopt === undefined) return { lineage, last, need };
+  if (broken?.reason === 'folder-full') return { generationId, last, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n } };
+  if (saved === undefined || adopt === undefined) return { generationId, last, need };
 
   // Resume after the adopted changes, unless another daemon has recorded more in the meantime.
   const isAhead = lastStored === undefined || saved.recorded > lastStored;
-  return { lineage, last: isAhead ? saved.recorded : last, need };
+  return { generationId, last: isAhead ? saved.recorded : last, need };
 }
 
 /** After these breaks, a backup that started earlier does not help, even if it has the revision. */

@@ -142,15 +142,15 @@ export class Uploads {
 
   /**
    * Compresses and encrypts a closed local segment. A local segment without a complete revision is removed.
-   * @param lineage replaces the lineage in the header, which was unknown when the segment was started
+   * @param generation replaces the generation in the header, which was unknown when the segment was started
    * @returns the content of the local segment
    */
-  encode(path: string, lineage?: string): Promise<Buffer | undefined> {
+  encode(path: string, generationId?: string): Promise<Buffer | undefined> {
     // Only an encoded segment can be uploaded, and so leave a full disk.
-    return encodeSlots.run(() => withoutHeadroom(() => this.#encode(path, lineage)), this.#options.signal);
+    return encodeSlots.run(() => withoutHeadroom(() => this.#encode(path, generationId)), this.#options.signal);
   }
 
-  async #encode(path: string, lineage: string | undefined): Promise<Buffer | undefined> {
+  async #encode(path: string, generationId: string | undefined): Promise<Buffer | undefined> {
     const { cluster, directory, recipients, signal, keepPlain, loadSigner } = this.#options;
     const bytes = await readFile(path);
     const intact = readPrefix(bytes);
@@ -159,9 +159,9 @@ export class Uploads {
       return undefined;
     }
     const { last, records, length } = intact;
-    const header = { ...intact.header, lineage: lineage ?? intact.header.lineage };
+    const header = { ...intact.header, lineage: generationId ?? intact.header.lineage };
     const encrypted = recipients.length > 0;
-    const key = segmentKey(cluster, { lineage: header.lineage, first: BigInt(header.first), last, encrypted }, randomBytes);
+    const key = segmentKey(cluster, { generationId: header.lineage, first: BigInt(header.first), last, encrypted }, randomBytes);
     const name = key.replaceAll('/', '+');
     const spoolPath = join(directory, `${name}.tmp`);
     const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes: length + 1024, recipients, signal, selfChecking: true });

@@ -2,16 +2,16 @@ import { expect, test } from 'vitest';
 import { seeded } from '../../../test/support/random.ts';
 import { chooseSegments, coverage, parseSegmentKey, segmentKey } from './segments.ts';
 
-const LINEAGE = '0123456789abcdef'.replaceAll(/[ilou]/g, '0');
+const GENERATION = '0123456789abcdef'.replaceAll(/[ilou]/g, '0');
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(7);
 
-test('the name of a segment encodes its revisions, lineage and encryption', () => {
-  const segment = { lineage: LINEAGE, first: 12n, last: 9_000_000_000_000_000n, encrypted: true };
+test('the name of a segment encodes its revisions, generation and encryption', () => {
+  const segment = { generationId: GENERATION, first: 12n, last: 9_000_000_000_000_000n, encrypted: true };
   const key = segmentKey('prod', segment, random);
   expect(parseSegmentKey(key, { bytes: 5, storedMs: 7 })).toEqual({ ...segment, key, bytes: 5, storedMs: 7 });
   for (const foreign of [
     `${key}.tmp`,
-    key.replace(LINEAGE, 'x'),
+    key.replace(GENERATION, 'x'),
     'prod/changes/notes.txt',
     key.replace('0000000000000000012', '9999999999999999999'),
   ])
@@ -19,7 +19,9 @@ test('the name of a segment encodes its revisions, lineage and encryption', () =
 });
 
 test('names sort by their first revision', () => {
-  const keys = [9n, 10n, 100n].map((first) => segmentKey('prod', { lineage: LINEAGE, first, last: 200n, encrypted: false }, random));
+  const keys = [9n, 10n, 100n].map((first) =>
+    segmentKey('prod', { generationId: GENERATION, first, last: 200n, encrypted: false }, random),
+  );
   expect(keys.toSorted()).toEqual(keys);
 });
 

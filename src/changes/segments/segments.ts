@@ -1,20 +1,20 @@
 /**
  * Segments hold the changes of a contiguous range of revisions. Their names encode the range:
  *
- *     <cluster>/changes/<lineage>/<first>-<last>-<random>.zst[.age]
+ *     <cluster>/changes/<generation ID>/<first>-<last>-<random>.zst[.age]
  *
  * The revisions have 19 digits, so that names sort by them. Segments may overlap, for example when
- * two daemons recorded at the same time: within one lineage, the same revision is always the same
+ * two daemons recorded at the same time: within one generation, the same revision is always the same
  * change.
  */
-import { isLineage, isSuffix, newSuffix, type RandomBytes } from '../../format/ids.ts';
+import { isGenerationId, isSuffix, newSuffix, type RandomBytes } from '../../format/ids.ts';
 import { DAMAGE_MARK_SUFFIX } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { compareBigints } from '../../util/values.ts';
 
 export interface Segment {
   readonly key: string;
-  readonly lineage: string;
+  readonly generationId: string;
   readonly first: bigint;
   readonly last: bigint;
   readonly encrypted: boolean;
@@ -39,17 +39,17 @@ export function damageMarkKey({ key }: Pick<Segment, 'key'>): string {
   return `${key}${DAMAGE_MARK_SUFFIX}`;
 }
 
-export function changesPrefix(cluster: string, lineage?: string): string {
-  return `${cluster}/changes/${lineage === undefined ? '' : `${lineage}/`}`;
+export function changesPrefix(cluster: string, generationId?: string): string {
+  return `${cluster}/changes/${generationId === undefined ? '' : `${generationId}/`}`;
 }
 
 export function segmentKey(
   cluster: string,
-  { lineage, first, last, encrypted }: Omit<Segment, 'key' | 'bytes' | 'storedMs'>,
+  { generationId, first, last, encrypted }: Omit<Segment, 'key' | 'bytes' | 'storedMs'>,
   random: RandomBytes,
 ): string {
   const range = [first, last].map((revision) => String(revision).padStart(DIGITS, '0')).join('-');
-  return `${changesPrefix(cluster, lineage)}${range}-${newSuffix(random)}.zst${encrypted ? '.age' : ''}`;
+  return `${changesPrefix(cluster, generationId)}${range}-${newSuffix(random)}.zst${encrypted ? '.age' : ''}`;
 }
 
 /** Returns undefined if the key is not that of a segment. */
@@ -57,20 +57,20 @@ export function parseSegmentKey(
   key: string,
   { bytes = 0, storedMs = 0 }: Partial<Pick<Segment, 'bytes' | 'storedMs'>> = {},
 ): Segment | undefined {
-  const [, lineage = '', first = '', last = '', suffix = '', age] =
+  const [, generationId = '', first = '', last = '', suffix = '', age] =
     /^[^/]+\/changes\/([^/]+)\/(\d{19})-(\d{19})-([^.]+)\.zst(\.age)?$/.exec(key) ?? [];
-  if (!isLineage(lineage) || !isSuffix(suffix) || BigInt(first) > BigInt(last)) return undefined;
-  return { key, lineage, first: BigInt(first), last: BigInt(last), encrypted: age !== undefined, bytes, storedMs };
+  if (!isGenerationId(generationId) || !isSuffix(suffix) || BigInt(first) > BigInt(last)) return undefined;
+  return { key, generationId, first: BigInt(first), last: BigInt(last), encrypted: age !== undefined, bytes, storedMs };
 }
 
 /** Lists segments in the order of their first revisions. A damage mark counts as a damaged segment, even if the segment is gone. */
 export async function listSegments(
   store: Store,
   cluster: string,
-  options: { readonly signal: AbortSignal; readonly lineage?: string },
+  options: { readonly signal: AbortSignal; readonly generationId?: string },
 ): Promise<Segment[]> {
   const segments = new Map<string, Segment>();
-  for await (const { key, size, modified } of store.list(changesPrefix(cluster, options.lineage), { signal: options.signal })) {
+  for await (const { key, size, modified } of store.list(changesPrefix(cluster, options.generationId), { signal: options.signal })) {
     const isMark = key.endsWith(DAMAGE_MARK_SUFFIX);
     const name = isMark ? key.slice(0, -DAMAGE_MARK_SUFFIX.length) : key;
     // A mark sorts after its segment.
@@ -85,7 +85,7 @@ export function isCovered({ first, last }: RevisionRange, ranges: readonly Revis
   return ranges.some((range) => range.first <= first && last <= range.last);
 }
 
-/** Returns the contiguous ranges of revisions that the segments of one lineage cover, oldest first. */
+/** Returns the contiguous ranges of revisions that the segments of one generation cover, oldest first. */
 export function coverage(segments: readonly RevisionRange[]): RevisionRange[] {
   const ranges: { first: bigint; last: bigint }[] = [];
   for (const { first, last } of segments.toSorted(byFirst)) {

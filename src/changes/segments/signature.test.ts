@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { LINEAGE_ONE, LINEAGE_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import type { Signer } from '../../format/sshsig.ts';
@@ -29,8 +29,8 @@ beforeEach(() => (store = memoryStore('a')));
 async function seed(first: number, last: number, signer?: Signer, cluster = 'prod'): Promise<string> {
   const parts: Buffer[] = [];
   const writer = new SegmentWriter({ write: (part) => void parts.push(Buffer.from(part)) }, signer);
-  const range = { lineage: LINEAGE_ONE, first: BigInt(first), last: BigInt(last), encrypted: false };
-  await writer.write(encodeHeader({ schema: 1, tool: 'x', cluster, clusterId: 'a', lineage: LINEAGE_ONE, first: String(first) }));
+  const range = { generationId: GENERATION_ONE, first: BigInt(first), last: BigInt(last), encrypted: false };
+  await writer.write(encodeHeader({ schema: 1, tool: 'x', cluster, clusterId: 'a', lineage: GENERATION_ONE, first: String(first) }));
   for (let main = BigInt(first); main <= last; main += 1n)
     await writer.write(
       Buffer.concat([
@@ -69,7 +69,7 @@ describe('change log segments', () => {
     ['of a different cluster', async () => seed(1, 2, trustedSigner, 'test')],
     ['whose name claims more revisions', async () => rename(await seed(1, 2, trustedSigner), '2-', '9-')],
     ['whose name claims a later start', async () => rename(await seed(1, 9, trustedSigner), '1-', '2-')],
-    ['of a different history', async () => rename(await seed(1, 2, trustedSigner), LINEAGE_ONE, LINEAGE_TWO)],
+    ['of a different history', async () => rename(await seed(1, 2, trustedSigner), GENERATION_ONE, GENERATION_TWO)],
     [
       'with a modified value',
       async () => edit(await seed(1, 2, trustedSigner), (plain) => Buffer.from(plain.toString('latin1').replace('v', 'w'), 'latin1')),

@@ -1,6 +1,6 @@
 /**
  * Signs segments and verifies their signatures. The signature is the second to last entry, and covers all bytes before
- * it: the header (cluster, lineage and first revision) and every change. A segment is a contiguous range of revisions,
+ * it: the header (cluster, generation and first revision) and every change. A segment is a contiguous range of revisions,
  * so removing or moving a revision is detected.
  */
 import { createHash, type Hash } from 'node:crypto';
@@ -48,7 +48,7 @@ export class SegmentWriter {
  */
 export async function readSignedDigest(
   store: Store,
-  { key, lineage, first, last }: Pick<Segment, 'key' | 'lineage' | 'first' | 'last'>,
+  { key, generationId, first, last }: Pick<Segment, 'key' | 'generationId' | 'first' | 'last'>,
   keys: ReadonlySet<string>,
   options: OpenOptions,
 ): Promise<string | undefined> {
@@ -75,7 +75,7 @@ export async function readSignedDigest(
   }
   const signer = signature === undefined ? undefined : signedBy(signature, signed.digest());
   const matchesName =
-    header?.lineage === lineage && header.first === String(first) && revision === last && key.startsWith(`${header.cluster}/`);
+    header?.lineage === generationId && header.first === String(first) && revision === last && key.startsWith(`${header.cluster}/`);
   // Only the end entry may follow the signature.
   return signer !== undefined && keys.has(signer) && matchesName && entriesAfter === 1 ? all.digest('hex') : undefined;
 }

@@ -44,8 +44,8 @@ function sortedByKey(found: ReadonlyMap<string, StoredSegment>): StoredSegment[]
 
 /** Returns the damaged segments whose changes no usable segment has. */
 export function lostSegments({ segments, damaged = [] }: Pick<StoredChanges, 'segments' | 'damaged'>): StoredSegment[] {
-  return [...Map.groupBy(damaged, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
-    const usable = coverage(segments.filter((segment) => segment.lineage === lineage));
+  return [...Map.groupBy(damaged, ({ generationId }) => generationId)].flatMap(([generationId, own]) => {
+    const usable = coverage(segments.filter((segment) => segment.generationId === generationId));
     return own.filter((segment) => !isCovered(segment, usable));
   });
 }

@@ -21,7 +21,7 @@ import { Tail } from './tail.ts';
 interface Target {
   readonly tool: string;
   readonly cluster: string;
-  readonly lineage: string;
+  readonly generationId: string;
   readonly first: bigint;
   readonly last: bigint;
 }
@@ -30,7 +30,7 @@ interface Target {
 export async function writeEntries(
   archiveWriter: Pick<ArchiveWriter, 'write'>,
   entries: AsyncIterable<SegmentEntry>,
-  { first, last, ...target }: Target,
+  { first, last, generationId, ...target }: Target,
   signer?: Signer,
 ): Promise<void> {
   const writer = new SegmentWriter(archiveWriter, signer);
@@ -43,7 +43,8 @@ export async function writeEntries(
     if (entry.kind === 'header' && !hasHeader) {
       hasHeader = true;
       tail = new Tail(saltOf(entry.header));
-      await writer.write(encodeHeader({ ...target, schema: SEGMENT_SCHEMA, clusterId: entry.header.clusterId, first: String(first) }));
+      const { clusterId } = entry.header;
+      await writer.write(encodeHeader({ ...target, lineage: generationId, schema: SEGMENT_SCHEMA, clusterId, first: String(first) }));
     } else if (entry.kind === 'record') {
       const main = mainOf(entry.key);
       // Segments can overlap.

@@ -77,7 +77,7 @@ export async function withChangeLog(
           read: (keep) =>
             readChangesSince(
               segments,
-              { lineages: catalog.generations.map(({ lineage }) => lineage), sinceMs },
+              { generationIds: catalog.generations.map(({ id }) => id), sinceMs },
               { stores, identities, signal, note },
               (revision, record) => (matches(record) ? keep(revision, record) : undefined),
               (gap) => {

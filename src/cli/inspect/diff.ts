@@ -130,8 +130,8 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
   const [backup, live] = 'snapshot' in before.from ? [before, after] : [after, before];
   if (!('snapshot' in backup.from)) return false;
   if ('snapshot' in live.from) {
-    const [a, b] = [backup.from.snapshot.backup?.manifest, live.from.snapshot.backup?.manifest];
-    return a !== undefined && b !== undefined && a.lineage === b.lineage && compareManifests(a, b) === 'same';
+    const [a, b] = [backup.from.snapshot.backup, live.from.snapshot.backup];
+    return a !== undefined && b !== undefined && a.generationId === b.generationId && compareManifests(a.manifest, b.manifest) === 'same';
   }
   if (backup.clusterId === undefined || backup.clusterId !== live.clusterId || live.revision < backup.revision) return false;
   const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([

@@ -52,7 +52,7 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
     async function searchChanges(): Promise<RevisionMark[]> {
       const { changeStores: stores, cluster = '', identities } = sources;
       const { segments } = await readStoredChanges(stores, cluster, signal);
-      const own = segments.filter(({ lineage }) => lineage === backup?.manifest.lineage);
+      const own = segments.filter(({ generationId }) => generationId === backup?.generationId);
       if (own.length === 0) return [];
       progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
       const found = await readKeyChanges(
@@ -70,7 +70,7 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
     await search(opened);
     const { backup } = opened.snapshot;
     if (all && backup === undefined) throw usageError('--all requires a backup in a store, not a file', 'use a backup ID or `latest`');
-    for (const { id } of all ? backupsInLineage(sources, backup) : []) {
+    for (const { id } of all ? backupsInGeneration(sources, backup) : []) {
       if (id === backup?.id) continue;
       try {
         await withSnapshot(invocation, sources, id, search);
@@ -81,7 +81,7 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
         printNote(output, `${id} was skipped: ${message}`);
       }
     }
-    const marks = backupsInLineage(sources, backup).flatMap(({ manifest }) => manifest.marks);
+    const marks = backupsInGeneration(sources, backup).flatMap(({ manifest }) => manifest.marks);
     if (all) {
       try {
         marks.push(...(await searchChanges()));
@@ -122,8 +122,8 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
   });
 }
 
-function backupsInLineage({ catalog }: Sources, backup: Backup | undefined): readonly Backup[] {
-  return catalog?.backups.filter(({ manifest }) => manifest.lineage === backup?.manifest.lineage) ?? [];
+function backupsInGeneration({ catalog }: Sources, backup: Backup | undefined): readonly Backup[] {
+  return catalog?.backups.filter((each) => each.generationId === backup?.generationId) ?? [];
 }
 
 /**
@@ -132,7 +132,7 @@ function backupsInLineage({ catalog }: Sources, backup: Backup | undefined): rea
  */
 function formerBackup({ catalog }: Sources, backup: Backup | undefined): Backup | undefined {
   return catalog?.backups.findLast(
-    (other) => other.manifest.lineage !== backup?.manifest.lineage && !isImported(other) && other.timeMs < (backup?.timeMs ?? Infinity),
+    (other) => other.generationId !== backup?.generationId && !isImported(other) && other.timeMs < (backup?.timeMs ?? Infinity),
   );
 }
 

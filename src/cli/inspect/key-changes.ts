@@ -14,7 +14,7 @@ export interface KeyChanges {
   readonly previews: ReadonlyMap<string, string>;
 }
 
-/** @param segments must belong to one lineage */
+/** @param segments must belong to one generation */
 export async function readKeyChanges(
   key: Buffer,
   segments: readonly StoredSegment[],

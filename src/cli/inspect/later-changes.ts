@@ -41,7 +41,7 @@ export async function noteNewerValue(
   const own = BigInt(backup.manifest.revision);
   const deletions = prefix && !isTime ? await findDeletions(directory, key, own, signal) : new DeletionSearch();
   const { segments } = await readStoredChanges(stores, cluster, signal);
-  const later = segments.filter(({ lineage, last }) => lineage === backup.manifest.lineage && last > own);
+  const later = segments.filter(({ generationId, last }) => generationId === backup.generationId && last > own);
   if (later.length === 0 && deletions.isEmpty) return;
   context.progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
   const note = (sentence: string): void => printNote(output, sentence);
@@ -119,7 +119,7 @@ export async function recordedDeletionError(
   const name = displayKey(key);
   if ((options.at === undefined && options.revision === undefined) || backup === undefined) return undefined;
   const { segments } = await readStoredChanges(stores, cluster, signal);
-  const earlier = segments.filter(({ lineage, first }) => lineage === backup.manifest.lineage && first <= at);
+  const earlier = segments.filter(({ generationId, first }) => generationId === backup.generationId && first <= at);
   const found = readDatedChanges(
     earlier,
     { stores, identities, signal, note: (sentence) => printNote(output, sentence) },

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../../test/support/backups/manifests.ts';
+import { ASSUMED_OWNER } from '../../catalog/generations/owner.ts';
 import type { Backup, Catalog, Copy } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
 import { age, BACKUP_COLUMNS, catalogNotes, type BackupRow } from './backups.ts';
@@ -11,6 +12,7 @@ function backup(fields: Partial<Backup> = {}): Backup {
   return {
     id: manifest.id,
     cluster: 'prod',
+    generationId: manifest.lineage,
     timeMs: Date.parse(manifest.time),
     asOfMs: Date.parse(manifest.time),
     manifest,
@@ -78,7 +80,8 @@ describe('catalog notes', () => {
     backups: [],
     generations: [],
     discontinuities: [],
-    acceptances: [],
+    owner: ASSUMED_OWNER,
+    facts: [],
     anomalies: [],
     leftovers: [],
     unreachable: [],
@@ -89,10 +92,10 @@ describe('catalog notes', () => {
   });
 
   test('names unreadable stores, foreign objects and generations that are not accepted', () => {
-    const generation = { lineage: 'abc', clusterId: 'c1', firstId: 'id1', accepted: true, released: false };
+    const generation = { id: 'abc', clusterId: 'c1', firstId: 'id1', state: 'active', isReleased: false, isOrderKnown: true } as const;
     const notes = catalogNotes({
       ...empty,
-      generations: [generation, { ...generation, lineage: 'def', accepted: false }],
+      generations: [generation, { ...generation, id: 'def', state: 'unaccepted' }],
       anomalies: [{ store: 's3', key: 'prod/x', kind: 'foreign', detail: 'not a name of ours', modified: new Date(0) }],
       unreachable: [{ store: 'nfs', error: new WardenError('store-unavailable', 'no route') }],
     });
@@ -104,8 +107,10 @@ describe('catalog notes', () => {
   });
 
   test('advises the way back from an emptied generation, until a later one has a backup', () => {
-    const generations = [{ lineage: 'def', clusterId: 'c1', firstId: 'b2', accepted: false, released: false }];
-    const emptied = backup({ id: 'b2', emptiedAfter: 'b1', manifest: { ...sampleManifest(), lineage: 'def', empty: true } });
+    const generations = [
+      { id: 'def', clusterId: 'c1', firstId: 'b2', state: 'unaccepted', isReleased: false, isOrderKnown: true },
+    ] as const;
+    const emptied = backup({ id: 'b2', emptiedAfter: 'b1', generationId: 'def', manifest: { ...sampleManifest(), empty: true } });
     const backups = [backup({ id: 'b1' }), emptied];
     expect(catalogNotes({ ...empty, generations, backups })[0]).toMatch(
       /`etcd-warden recover b1`.*on purpose: `etcd-warden accept-cluster/,

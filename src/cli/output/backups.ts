@@ -1,13 +1,14 @@
 /** Formats backups as tables and as JSON. */
-import { howToRecover } from '../../backup/inventory/mismatch.ts';
+import type { Generation } from '../../catalog/generations/types.ts';
+import { isAccepted, isClone } from '../../catalog/generations/states.ts';
+import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
-import { dataLossOf, describeDataLoss } from '../../catalog/history/emptied.ts';
+import { dataLossOf, describeDataLoss } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import { command } from '../../util/quote.ts';
 import { pick } from './json.ts';
 import type { Column } from './table.ts';
@@ -138,10 +139,23 @@ export function backupJson(backup: Backup): Record<string, unknown> {
 /** Returns everything in the catalog except the backups. */
 export function catalogJson({ generations, discontinuities, anomalies, unreachable }: Catalog): Record<string, unknown> {
   return {
-    generations,
-    seams: discontinuities.map((discontinuity) => pick(discontinuity, 'id', 'lineage', 'accepted')),
+    generations: generations.map(generationJson),
+    seams: discontinuities.map(({ id, generationId, accepted }) => ({ id, lineage: generationId, accepted })),
     oddities: anomalies.map((anomaly) => ({ ...anomaly, modified: anomaly.modified.toISOString() })),
     unreachable: unreachable.map(({ store, error }) => ({ store, message: error.message })),
+  };
+}
+
+function generationJson(generation: Generation): Record<string, unknown> {
+  const { id, clusterId, firstId, isReleased, isOrderKnown } = generation;
+  return {
+    lineage: id,
+    clusterId,
+    firstId,
+    accepted: isAccepted(generation),
+    released: isReleased,
+    ...(isOrderKnown ? {} : { orderUnknown: true }),
+    ...(isClone(generation) && { clone: true }),
   };
 }
 
@@ -171,10 +185,10 @@ function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', str
 }
 
 /** Only for the generation of the newest backup: going back would give up the writes of a later one. */
-function dataLossText(catalog: Catalog, lineage: string, acceptCommand: string): string | undefined {
+function dataLossText(catalog: Catalog, generationId: string, acceptCommand: string): string | undefined {
   const newest = catalog.backups.findLast((backup) => !isImported(backup));
   const loss = dataLossOf(catalog, newest);
-  if (loss?.emptied.manifest.lineage !== lineage) return undefined;
+  if (loss?.emptied.generationId !== generationId) return undefined;
   return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
 }
 
@@ -192,15 +206,14 @@ export function catalogNotes(catalog: Catalog): string[] {
       .filter(({ kind, key }) => kind !== 'not-signed' || backups.some(({ id }) => id === idOfManifest(key)))
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
     ...generations
-      .filter(({ lineage }) => lineage !== IMPORTED_LINEAGE)
-      .flatMap((generation, index) => {
-        const { accepted, clone, lineage, clusterId, firstId } = generation;
-        if (accepted || clone === true) return [];
-        const note = `generation ${index + 1} (${lineage}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
-        return `${note}; ${dataLossText(catalog, lineage, acceptCommand) ?? accept}`;
+      .filter(({ state }) => state !== 'imported')
+      .flatMap(({ id: generationId, state, clusterId, firstId }, index) => {
+        if (state !== 'unaccepted') return [];
+        const note = `generation ${index + 1} (${generationId}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
+        return `${note}; ${dataLossText(catalog, generationId, acceptCommand) ?? accept}`;
       }),
     ...generations
-      .filter(({ clone }) => clone === true)
+      .filter(isClone)
       .map(
         ({ clusterId, firstId }) =>
           `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own`,

@@ -1,5 +1,5 @@
 /** Implements `recover`: finds this host's member and the stores, and runs what is decided for them. */
-import { clusterIdsOf } from '../../catalog/types.ts';
+import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';

@@ -1,4 +1,5 @@
 /** Implements `restore --check`, which compares the members with the restore record. */
+import { restoreRecordsIn } from '../../catalog/generations/announcements.ts';
 import { readSmallFile } from '../../config/load/file-access.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -52,8 +53,8 @@ async function loadRecords(invocation: RestoreInvocation, configured: string | u
     if (localRecord !== undefined) records.push(localRecord);
   }
   try {
-    await withCatalog(invocation, async ({ catalog: { acceptances } }) => {
-      records.push(...acceptances.flatMap(({ restore }) => restore ?? []));
+    await withCatalog(invocation, async ({ catalog }) => {
+      records.push(...restoreRecordsIn(catalog.facts));
       return {};
     });
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { absenceText } from '../../catalog/find.ts';
-import { generationFor } from '../../catalog/history/generations.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { count } from '../../util/plural.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
@@ -10,7 +10,7 @@ import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summ
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
-import { backupsOfCluster } from '../../catalog/history/successions.ts';
+import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import { hex } from '../../etcd/ids.ts';
 
 type Protection = ReturnType<typeof protectionOf>;
@@ -26,7 +26,7 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const clusterId = view && hex(view.clusterId);
   const latest = backupsOfCluster({ ...catalog, backups: good }, clusterId).findLast(({ behind }) => behind === undefined);
   const proved = backups.findLast(isProved);
-  const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.lineage).disagreement, view);
+  const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.id).disagreement, view);
   return {
     latest: latest && {
       id: latest.id,

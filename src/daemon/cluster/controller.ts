@@ -222,7 +222,7 @@ export class ClusterController {
       verification: () => this.#verification.tick(nowMs, stored().inventory),
       drills: () => this.#drills.tick(nowMs, stored().inventory),
       recording: () => {
-        this.#recording.followLineage(stored().inventory?.lineage);
+        this.#recording.followGeneration(stored().inventory?.generationId);
         return this.#recording.tick(nowMs);
       },
       maintenance: () => this.#maintenance.tick(nowMs),

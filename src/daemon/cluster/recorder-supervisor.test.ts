@@ -77,9 +77,9 @@ describe('change log recording', () => {
   test('restarts when the first backup in an emptied store has started a new history', () => {
     const { tick, jobs, recording } = open();
     tick();
-    for (const lineage of ['first', undefined, 'first']) recording.followLineage(lineage);
+    for (const id of ['first', undefined, 'first']) recording.followGeneration(id);
     expect(jobs.started[0]!.signal.aborted).toBe(false);
-    recording.followLineage('second');
+    recording.followGeneration('second');
     expect(jobs.started[0]!.signal.aborted).toBe(true);
   });
 

@@ -41,7 +41,7 @@ export class RecorderSupervisor {
   #report: RecordingReport | undefined;
   #uploaded: StoredChange | undefined;
   /** The history in the stores at the last inventory that found one. */
-  #lineage: string | undefined;
+  #generationId: string | undefined;
   /** The number of breaks in the running job that have already been counted. */
   #counted = 0;
   #failures = 0;
@@ -71,12 +71,12 @@ export class RecorderSupervisor {
   }
 
   /** The first backup in an emptied store starts a new history. The job would record into the old one for minutes. */
-  followLineage(lineage: string | undefined): void {
-    if (lineage === undefined) return;
-    const hasChanged = this.#lineage !== undefined && this.#lineage !== lineage;
-    this.#lineage = lineage;
+  followGeneration(generationId: string | undefined): void {
+    if (generationId === undefined) return;
+    const hasChanged = this.#generationId !== undefined && this.#generationId !== generationId;
+    this.#generationId = generationId;
     // A job that waits for a backup finds it within seconds.
-    const isUnaware = this.#report?.need === undefined && this.#uploaded?.lineage !== lineage;
+    const isUnaware = this.#report?.need === undefined && this.#uploaded?.generationId !== generationId;
     if (hasChanged && isUnaware) this.restart('the backups have started a new history');
   }
 
@@ -158,7 +158,7 @@ export class RecorderSupervisor {
   }
 
   #noteUpload({ uploaded }: RecordingReport): void {
-    const isKnown = uploaded?.revision === this.#uploaded?.revision && uploaded?.lineage === this.#uploaded?.lineage;
+    const isKnown = uploaded?.revision === this.#uploaded?.revision && uploaded?.generationId === this.#uploaded?.generationId;
     if (uploaded !== undefined && !isKnown) this.#uploaded = { ...uploaded, storedMs: this.#context.clock.now() };
   }
 

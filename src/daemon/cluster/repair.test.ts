@@ -12,7 +12,7 @@ const HOUR = 60 * MINUTE;
 const START = Date.parse('2026-11-22T03:00:00Z');
 const LAST_SUCCESS = 'etcd_warden_backup_last_success_timestamp_seconds';
 const LOSS: StoreLoss = { store: 'local', kind: 'backups', foundMs: START + HOUR, message: 'lost' };
-const BREAK = { restorable: '42', stored: { lineage: 'L', revision: '50', storedMs: START } };
+const BREAK = { restorable: '42', stored: { generationId: 'L', revision: '50', storedMs: START } };
 
 /** Starts a daemon that has taken its daily backup. The stores have `world.inventory`, which each backup replaces. */
 async function runDaily({ isScheduled = true } = {}) {

@@ -1,6 +1,6 @@
 /** Collects the facts that advice is based on. */
 import { isEligible } from '../../catalog/eligible.ts';
-import { currentGeneration } from '../../catalog/history/generations.ts';
+import { currentGeneration } from '../../catalog/generations/states.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
@@ -95,7 +95,7 @@ export async function collectDataFacts(
   const differ = findings.some(({ code }) => ['corrupt-alarm', 'members-disagree', 'members-diverged'].includes(code));
   if (!differ || by === 'schedule' || !view.quorum) return {};
   const found = await stored.read().catch(() => undefined);
-  const recorded = found && proofHistory(found.catalog, currentGeneration(found.catalog.generations)?.lineage).disagreement;
+  const recorded = found && proofHistory(found.catalog, currentGeneration(found.catalog.generations)?.id).disagreement;
   // Diverged members have no common revision at which their hashes could be compared.
   if (view.divergence !== undefined || evaluateMemberData({ view, recorded }).kind !== 'unknown') return { recorded };
   return { recorded, hashes: await compareHashes(view, { access, context }) };

@@ -51,7 +51,7 @@ describe.each(EVERYONE)('with backups taken by $kind', (takenBy) => {
   });
 
   test('empty stores, old backups, a cut backup and a broken change log do not', async () => {
-    const changeLogBreak = { restorable: '41', stored: { lineage: 'L', revision: '50', storedMs: NOW } };
+    const changeLogBreak = { restorable: '41', stored: { generationId: 'L', revision: '50', storedMs: NOW } };
     const inventories = {
       'no-backup': await listStores({ disk: 0, bucket: 0 }),
       'too-old': await listStores({ disk: 2, bucket: 2 }),

@@ -3,7 +3,8 @@ import { hostname } from 'node:os';
 import type { LastListing } from '../../backup/inventory/last-listing.ts';
 import type { Listing } from '../../backup/inventory/losses.ts';
 import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';
-import { foreignHistoryReason } from '../../backup/take/generation.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { describeHolder, type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
@@ -40,7 +41,7 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
     cluster: isOnlyCluster ? undefined : catalog.cluster,
     takenBy: backupTakerOf(elected),
     disagreement: unrepaired(inventory.proof.disagreement, view),
-    foreign: view && foreignHistoryReason(catalog, view, probedAtMs),
+    foreign: view && foreignHistoryReason(catalog, observedClusterOf(view), probedAtMs),
     changesKeepMs: cluster.changes.keepMs,
     drills: { enabled: areDrillsScheduled, maxAgeMs: cluster.drill.maxAgeMs, stores: inventory.drills },
   };

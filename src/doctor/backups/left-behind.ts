@@ -1,6 +1,7 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
 import { withSuccessions } from '../../catalog/assemble.ts';
-import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
+import { isAnnounced } from '../../catalog/generations/announcements.ts';
+import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
 import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
@@ -13,7 +14,7 @@ import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { reportOf } from '../report.ts';
 import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
-import { identifyGeneration } from '../../changes/own-generation.ts';
+import { measureOwner } from '../../changes/probe-owner.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** To replay an old revision, etcd reads all later ones. `status` and the daemon run too often for a long replay. */
@@ -28,14 +29,15 @@ export async function findWritesLeftBehind(
   effort: 'routine' | 'full',
 ): Promise<Finding[]> {
   const { cluster, view, access, context } = subject;
-  const isIdentified = backups.catalog.running !== undefined;
-  const catalog = isIdentified ? backups.catalog : await identifyGeneration(backups.catalog, subject, context.signal);
+  const isMeasured = backups.catalog.owner.kind !== 'assumed';
+  const catalog = isMeasured ? backups.catalog : await measureOwner(backups.catalog, subject, context.signal);
+  const isCurrent = catalog.owner.kind === 'assumed' || isIdentifiedAs(catalog.owner, catalog.generations.at(-1)?.id);
   // A clone and its original both lack the writes of the other, and neither should go back to them.
-  if (catalog.running !== undefined && catalog.running.lineage !== catalog.generations.at(-1)?.lineage) return [];
+  if (!isCurrent) return [];
   const open = openBackupsOf(catalog);
   // A restore or `accept-cluster` has shown its own account.
-  const isAnnounced = announcedRestore(catalog, hex(view.clusterId)) !== undefined;
-  if (open.length === 0 || isAnnounced || !hasOneHistory(subject)) return [];
+  const isExplained = isAnnounced(catalog, hex(view.clusterId));
+  if (open.length === 0 || isExplained || !hasOneHistory(subject)) return [];
   return withStoredData({ ...backups, settings: cluster }, context, async (stored) => {
     if (effort === 'routine' && open.every((backup) => isFarPastOwn(backup, stored, view))) return [];
     const { givenUp } = await readRunningLoss(stored, view, access, context.signal);
@@ -79,9 +81,9 @@ export async function checkForRollback(checkContext: CheckContext): Promise<Chec
   return [];
 }
 
-function isOwn({ manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
+function isOwn({ generationId, manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
   const clusterId = hex(view.clusterId);
-  return manifest.clusterId === clusterId && manifest.lineage === generationFor(catalog, clusterId)?.lineage;
+  return manifest.clusterId === clusterId && generationId === generationFor(catalog, clusterId)?.id;
 }
 
 function isFarPastOwn(backup: Backup, stored: StoredData, view: ClusterView): boolean {

@@ -1,4 +1,5 @@
 /** Compares each member's database size with its quota, and finds out what uses the space. */
+import { ASSUMED_OWNER } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
@@ -53,7 +54,8 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
   backups: [],
   generations: [],
   discontinuities: [],
-  acceptances: [],
+  owner: ASSUMED_OWNER,
+  facts: [],
   anomalies: [],
   leftovers: [],
   unreachable: [],

@@ -110,7 +110,7 @@ async function readChangeLogWriter(
     let period: LargestWriter['period'];
     const found = readChangesSince(
       recent,
-      { lineages: [], sinceMs },
+      { generationIds: [], sinceMs },
       reading,
       (revision, record) => tally.observe(revision, record),
       () => undefined,

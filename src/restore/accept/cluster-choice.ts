@@ -1,5 +1,5 @@
 /** Decides which cluster of a recovery `accept-cluster` keeps, and records that choice. */
-import { clusterIdsIn } from '../../catalog/history/successions.ts';
+import { clusterIdsIn } from '../../catalog/generations/successions.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, usageError, WardenError } from '../../errors.ts';

@@ -1,8 +1,12 @@
 /** Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing. */
+import type { NewFact } from '../../catalog/generations/facts.ts';
+import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { nothingFound } from '../../catalog/find.ts';
-import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
+import { isAnnounced } from '../../catalog/generations/announcements.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
-import type { Catalog, Generation } from '../../catalog/types.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { Generation } from '../../catalog/generations/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -10,14 +14,12 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { hex } from '../../etcd/ids.ts';
-import { IMPORTED_LINEAGE } from '../../format/ids.ts';
-import type { Acceptance } from '../../format/types.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData } from '../loss/acceptance.ts';
 import { withStores } from '../../store/stores.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
-import { detectNewHistory, type NewHistory } from '../../backup/take/running-cluster.ts';
-import { type ProbedCluster, probeGeneration } from '../../changes/own-generation.ts';
+import { detectNewHistory, type NewHistory } from './new-history.ts';
+import { type ProbedCluster, probeOwner } from '../../changes/probe-owner.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 
@@ -29,7 +31,7 @@ export interface AcceptanceRequest extends ListedStores {
 
 interface Recording {
   /** What to write to the stores. */
-  readonly fact: Pick<Acceptance, 'kind' | 'lineage' | 'clusterId' | 'backup' | 'reason'>;
+  readonly fact: NewFact;
   readonly loss: LossAccount;
 }
 
@@ -54,24 +56,24 @@ export function newestGenerationOf(catalog: Catalog): Generation {
 
 /** Beside a clone, the endpoints decide which generation is accepted. */
 export async function withGenerationToAccept(catalog: Catalog, context: JobContext): Promise<Catalog> {
-  return catalog.generations.some(({ clone }) => clone === true) ? probeGeneration(catalog, context) : catalog;
+  return catalog.generations.some(isClone) ? probeOwner(catalog, context) : catalog;
 }
 
 export function areBackupsAccepted(catalog: Catalog): boolean {
-  return newestGenerationOf(catalog).accepted && catalog.discontinuities.every(({ accepted }) => accepted);
+  return isAccepted(newestGenerationOf(catalog)) && catalog.discontinuities.every(({ accepted }) => accepted);
 }
 
 export async function planAcceptance(request: AcceptanceRequest, context: JobContext): Promise<AcceptancePlan> {
   const { catalog } = request;
-  const isAccepted = areBackupsAccepted(catalog);
+  const areAccepted = areBackupsAccepted(catalog);
   const probe = await probeRunningCluster(request, context);
 
   if (probe.kind === 'running' && probe.next !== undefined) {
     // An unaccepted generation can also belong to a different cluster whose backups were copied here.
     const isOtherCluster = probe.next.clusterId !== newestGenerationOf(catalog).clusterId;
-    if (isAccepted || isOtherCluster) return runningPlanOf(request, probe.next, await readLoss(request, probe, context));
+    if (areAccepted || isOtherCluster) return runningPlanOf(request, probe.next, await readLoss(request, probe, context));
   }
-  if (!isAccepted) return planStored(request, probe, context);
+  if (!areAccepted) return planStored(request, probe, context);
   if (probe.kind === 'unknown') return { kind: 'nothing', probeFailure: probe.failure };
   return planRollbackInChangeLog(request, probe, context);
 }
@@ -110,16 +112,16 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
   }
 }
 
-/** As after a restore, the generation gets its lineage only with its first backup. */
+/** As after a restore, the generation gets its ID only with its first backup. */
 function runningPlanOf({ reason }: AcceptanceRequest, next: NewHistory, loss: LossAccount): AcceptancePlan {
-  const fact = { kind: 'restore', lineage: IMPORTED_LINEAGE, clusterId: next.clusterId, reason: reason ?? next.reason } as const;
+  const fact = { kind: 'advance-acceptance', clusterId: next.clusterId, reason: reason ?? next.reason } as const;
   return { kind: 'running', next, fact, loss };
 }
 
 async function planStored(request: AcceptanceRequest, probe: Probe, context: JobContext): Promise<AcceptancePlan> {
   const { catalog, reason } = request;
-  const { lineage, clusterId } = newestGenerationOf(catalog);
-  const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === lineage);
+  const { id: generationId, clusterId } = newestGenerationOf(catalog);
+  const newest = catalog.backups.findLast((backup) => backup.generationId === generationId);
   if (newest === undefined) throw noBackupError(catalog);
   const uncertainIds = catalog.discontinuities.filter(({ accepted }) => !accepted).map(({ id }) => id);
   // A running cluster has far more records to compare than a manifest.
@@ -127,7 +129,7 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
     probe.kind === 'running' && uncertainIds.length === 0
       ? await readLoss(request, probe, context)
       : await withStoredData(request, context, (stored) => readGenerationLoss(stored, newest, context.signal));
-  const fact = { kind: 'accept', lineage, clusterId, backup: newest.id, ...(reason !== undefined && { reason }) } as const;
+  const fact = { kind: 'acceptance', generationId, clusterId, backup: newest.id, reason } as const;
   return { kind: 'stored', uncertainIds, fact, loss };
 }
 
@@ -137,7 +139,7 @@ async function planRollbackInChangeLog(request: AcceptanceRequest, running: Prob
   const nothing = { kind: 'nothing', probeFailure: undefined } as const;
   const clusterId = hex(running.view.clusterId);
   const isComparable = running.view.quorum && clusterId === newestGenerationOf(catalog).clusterId;
-  if (!isComparable || announcedRestore(catalog, clusterId) !== undefined) return nothing;
+  if (!isComparable || isAnnounced(catalog, clusterId)) return nothing;
   const loss = await readLoss(request, running, context);
   if (loss.verdict !== 'lost') return nothing;
   return runningPlanOf(request, { clusterId, reason: 'it does not continue the change log' }, loss);

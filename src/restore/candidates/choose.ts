@@ -9,7 +9,7 @@ import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
-import { requireLatestWithData } from '../../catalog/history/emptied.ts';
+import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
 
 export interface SearchOptions {
   /** No option named the endpoints, so they may lead to an unrelated cluster. */

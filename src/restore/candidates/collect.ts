@@ -47,11 +47,11 @@ export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | '
 export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: readonly StoredSegment[]): DataSource[] {
   const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
   if (newest === undefined) return [];
-  const { id, manifest, asOfMs, copies } = newest;
+  const { id, generationId, manifest, asOfMs, copies } = newest;
   const backupIndex = manifest.history?.raftIndex;
   const common = { name: id, clusterId: manifest.clusterId, backupIndex, doubts: [], place: copies.map(({ store }) => store).join(', ') };
   const revision = BigInt(manifest.revision);
-  const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
+  const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, generationId }, { backups }, segments).find(
     ({ kind }) => kind === 'changes',
   );
   return [

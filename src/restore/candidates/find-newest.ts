@@ -1,5 +1,7 @@
 /** Finds all candidates from which lost data could be recovered, and determines the newest. */
-import { type Catalog, clusterIdsOf } from '../../catalog/types.ts';
+import { restoreRecordsIn } from '../../catalog/generations/announcements.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { asError } from '../../errors.ts';
 import { probeEndpoints } from '../../etcd/cluster/address-probes.ts';
@@ -14,7 +16,7 @@ import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { rankSources } from './rank.ts';
 import { inspectDisk, findDiskLocations, mergeSources, storedSources, survivorsIn } from './collect.ts';
 import type { DataSource, DiskLocation, RankedSources } from './types.ts';
-import { clusterIdsIn, successionsOf } from '../../catalog/history/successions.ts';
+import { clusterIdsIn, successionsOf } from '../../catalog/generations/successions.ts';
 import { type Succession, supersededBy } from '../../format/succession.ts';
 
 export interface SourceSearch {
@@ -54,9 +56,9 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
   const disks: DataSource[] = [];
   for (const disk of found) if (disk !== undefined) disks.push(withDefaultIdChecked((await search.checkDisk?.(disk)) ?? disk, catalog));
   const sources = [...mergeSources(members, disks), ...elsewhere, ...(catalog === undefined ? [] : storedSources(catalog, segments))];
-  const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
+  const restores = restoreRecordsIn(catalog?.everyRestore ?? catalog?.facts ?? []);
   const records = catalog === undefined ? [] : successionsOf(catalog);
-  const restored = new Set([...restores.flatMap(({ restore }) => restore?.clusterId ?? []), ...clusterIdsIn(records)]);
+  const restored = new Set([...restores.map(({ clusterId }) => clusterId), ...clusterIdsIn(records)]);
   const ranked = rankSources(
     sources.map((source) => withSuccessionChecked(source, records)),
     restored,

@@ -1,6 +1,6 @@
 /**
  * Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
- * numbers for different writes, and older etcd-warden releases recorded both histories under one lineage.
+ * numbers for different writes, and older etcd-warden releases recorded both histories under one generation.
  */
 import type { Bolt, Bucket } from '../../boltdb/bolt.ts';
 import { compareFingerprints, fingerprintOf, saltOf } from '../../catalog/history/fingerprints.ts';

@@ -14,7 +14,7 @@ test('every revision in the change log after a backup can be chosen, and no othe
   const catalog = await readCatalog(stores, 'prod', { signal });
   const segment = (first: bigint, last: bigint): StoredSegment => ({
     key: `${first}`,
-    lineage,
+    generationId: lineage,
     first,
     last,
     encrypted: false,

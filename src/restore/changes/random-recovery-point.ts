@@ -17,11 +17,11 @@ export function randomRecoveryPoint(
   random: number,
 ): RecoveryPoint | undefined {
   const eligible = backups.filter(isEligible);
-  const lineage = eligible.at(-1)?.manifest.lineage;
+  const generationId = eligible.at(-1)?.generationId;
   const bases = eligible
-    .filter(({ manifest }) => manifest.lineage === lineage)
+    .filter((backup) => backup.generationId === generationId)
     .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) }));
-  const own = segments.filter((segment) => segment.lineage === lineage);
+  const own = segments.filter((segment) => segment.generationId === generationId);
   // Exclude the revisions of the backups themselves.
   const ranges = continuedRanges(bases, own).map(({ first, last }) => ({ first: first + 1n, length: last - first }));
   const all = ranges.reduce((sum, { length }) => sum + length, 0n);

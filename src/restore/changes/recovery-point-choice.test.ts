@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { writeSegment } from '../../../test/support/backups/change-log.ts';
 import { readCatalog } from '../../catalog/read.ts';
@@ -198,7 +198,7 @@ describe('choosing the point in time', () => {
 
   test('a note reports that a newer history has the same revision', async () => {
     record(101, 130, '08:01:00.000');
-    const fields = { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, compactRevision: '0', revision: '140', marks: [] };
+    const fields = { time: '2026-11-22T12:00:00.000Z', lineage: GENERATION_TWO, compactRevision: '0', revision: '140', marks: [] };
     const { id } = seedBackup(stores, fields);
     const { recoveryPoint, notes } = await choose({ revision: 120n });
     expect(recoveryPoint).toMatchObject({ backup: { id: eight!.id }, revision: 120n });

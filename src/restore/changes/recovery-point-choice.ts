@@ -63,14 +63,14 @@ interface Base {
   readonly first: bigint;
 }
 
-/** The backups and change log segments of one lineage. */
+/** The backups and change log segments of one generation. */
 interface History {
   readonly bases: readonly Base[];
   readonly segments: readonly StoredSegment[];
 }
 
-/** The backups and change log segments of all lineages. */
-interface AllLineages {
+/** The backups and change log segments of all generations. */
+interface AllGenerations {
   readonly catalog: Catalog;
   readonly segments: readonly StoredSegment[];
 }
@@ -161,11 +161,11 @@ async function choose(
   if (segments.length === 0) return asBackup();
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
   const known = { catalog, segments };
-  const historyOf = (lineage: string, among?: readonly Backup[]): History => historyIn(known, lineage, among);
+  const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
   if (time !== undefined) return (await chooseByTime(known, time, historyOf, options)) ?? asBackup(missing);
   if (selector.latest === true || reference === 'latest') {
     const chosen = asBackup();
-    const history = historyOf(chosen.backup.manifest.lineage);
+    const history = historyOf(chosen.backup.generationId);
     const later = revision === undefined ? laterChangesNotes(chosen.backup, history) : [];
     const leftOut = later.length === 0 ? undefined : await findLeftOut(known, chosen.backup, history, options);
     return { ...chosen, notes: [...chosen.notes, ...later], leftOut, substitute: substituteFor(chosen.backup, revision, known) };
@@ -176,9 +176,9 @@ async function choose(
     const laterPoint = revision === undefined && end !== backup.manifest.revision ? end : undefined;
     if (revision === undefined || revision <= BigInt(backup.manifest.revision))
       return { ...asBackup(), laterPoint, substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
-    const history = historyOf(backup.manifest.lineage, [backup]);
+    const history = historyOf(backup.generationId, [backup]);
     const restorePath = findRestorePath(revision, history.bases, history.segments);
-    if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.manifest.lineage), options);
+    if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.generationId), options);
     return toRevision(known, restorePath, revision, missing);
   }
   return chooseByRevision(known, revision!, historyOf, { ...options, missing, asBackup });
@@ -186,31 +186,33 @@ async function choose(
 
 /** @param among defaults to all eligible backups */
 function historyIn(
-  { catalog, segments }: AllLineages,
-  lineage: string,
+  { catalog, segments }: AllGenerations,
+  generationId: string,
   among: readonly Backup[] = catalog.backups.filter(isEligible),
 ): History {
   return {
     bases: among
-      .filter(({ manifest }) => manifest.lineage === lineage)
+      .filter((backup) => backup.generationId === generationId)
       .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) })),
-    segments: segments.filter((segment) => segment.lineage === lineage),
+    segments: segments.filter((segment) => segment.generationId === generationId),
   };
 }
 
 function chooseByRevision(
-  known: AllLineages,
+  known: AllGenerations,
   revision: bigint,
-  historyOf: (lineage: string) => History,
+  historyOf: (generationId: string) => History,
   options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
 ): ChosenRecoveryPoint {
   const counting = known.catalog.backups.filter(({ supersededBy }) => supersededBy === undefined);
-  const lineages = [...new Set(counting.map(({ manifest }) => manifest.lineage))].toReversed();
-  for (const lineage of lineages) {
-    const { bases, segments } = historyOf(lineage);
+  const generationIds = [...new Set(counting.map((backup) => backup.generationId))].toReversed();
+  for (const generationId of generationIds) {
+    const { bases, segments } = historyOf(generationId);
     const restorePath = findRestorePath(revision, bases, segments);
     if (restorePath !== undefined) {
-      const newer = lineages.slice(0, lineages.indexOf(lineage)).flatMap((each) => findContainingBackup(revision, historyOf(each)) ?? []);
+      const newer = generationIds
+        .slice(0, generationIds.indexOf(generationId))
+        .flatMap((each) => findContainingBackup(revision, historyOf(each)) ?? []);
       return toRevision(known, restorePath, revision, [...options.missing, ...duplicateRevisionNotes(revision, newer[0], options)]);
     }
   }
@@ -218,14 +220,14 @@ function chooseByRevision(
     return options.asBackup();
   } catch (error) {
     if (!(error instanceof WardenError) || !error.code.startsWith('revision-')) throw error;
-    throw revisionUnavailable(revision, historyOf(lineages[0]!), options);
+    throw revisionUnavailable(revision, historyOf(generationIds[0]!), options);
   }
 }
 
 async function chooseByTime(
-  known: AllLineages,
+  known: AllGenerations,
   time: string,
-  historyOf: (lineage: string) => History,
+  historyOf: (generationId: string) => History,
   options: ChooseRecoveryPointOptions,
 ): Promise<ChosenRecoveryPoint | undefined> {
   const timeMs = requestedTimeMs(time, options.now);
@@ -233,12 +235,12 @@ async function chooseByTime(
   const own = known.catalog.backups.filter(
     (backup) => !isImported(backup) && backup.doubt === undefined && backup.supersededBy === undefined && backup.emptiedAfter === undefined,
   );
-  const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
-  if (lineage === undefined) return undefined;
-  const history = historyOf(lineage);
+  const generationId = own.findLast((backup) => backup.timeMs <= timeMs)?.generationId;
+  if (generationId === undefined) return undefined;
+  const history = historyOf(generationId);
   if (history.segments.length === 0) return undefined;
   const backupMarks = own
-    .filter(({ manifest }) => manifest.lineage === lineage)
+    .filter((backup) => backup.generationId === generationId)
     .flatMap(({ manifest }) => manifest.marks.map((mark) => ({ timeMs: Date.parse(mark.time), revision: BigInt(mark.revision) })));
   const marks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
     throw withNewestBackupHint(error, history.bases, timeMs, options);
@@ -323,7 +325,7 @@ async function readMarksNear(segments: readonly StoredSegment[], timeMs: number,
 }
 
 function toRevision(
-  known: AllLineages,
+  known: AllGenerations,
   restorePath: RestorePath<Base, StoredSegment>,
   revision: bigint,
   notes: readonly string[],
@@ -334,8 +336,7 @@ function toRevision(
   // Include the later backups that were skipped, so that the notes explain why they are not the base.
   const among = catalog.backups.filter(
     (each) =>
-      each === backup ||
-      (each.manifest.lineage === backup.manifest.lineage && BigInt(each.manifest.revision) <= revision && !isEligible(each)),
+      each === backup || (each.generationId === backup.generationId && BigInt(each.manifest.revision) <= revision && !isEligible(each)),
   );
   const chosen = explainChoice(catalog, backup, revision < newest ? revision : undefined, among);
   const point =
@@ -387,14 +388,14 @@ function laterChangesNotes(backup: Backup, history: History): string[] {
 }
 
 /** Offers a time only if choosing it yields the last revision. Clocks can differ, and segments can be unreadable. */
-async function findLeftOut(known: AllLineages, backup: Backup, history: History, options: ChooseRecoveryPointOptions): Promise<LeftOut> {
+async function findLeftOut(known: AllGenerations, backup: Backup, history: History, options: ChooseRecoveryPointOptions): Promise<LeftOut> {
   const { last } = restorableRanges(history.bases, history.segments).at(-1)!;
   const range = { from: String(BigInt(backup.manifest.revision) + 1n), to: String(last) };
   try {
     const segment = history.segments.find((each) => each.last === last);
     const mark = segment && (await readMarks(segment, options)).find(({ revision }) => revision >= last);
     const at = mark && new Date(mark.timeMs).toISOString();
-    const chosen = at === undefined ? undefined : await chooseByTime(known, at, (lineage) => historyIn(known, lineage), options);
+    const chosen = at === undefined ? undefined : await chooseByTime(known, at, (generationId) => historyIn(known, generationId), options);
     if (at !== undefined && chosen?.recoveryPoint?.revision === last) return { ...range, args: ['--at', at] };
   } catch (error) {
     options.signal.throwIfAborted();
@@ -404,8 +405,8 @@ async function findLeftOut(known: AllLineages, backup: Backup, history: History,
 }
 
 /** @param revision the requested revision; undefined means the newest */
-function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, known: AllLineages): Substitute | undefined {
-  const { bases, segments } = historyIn(known, manifest.lineage);
+function substituteFor({ id, generationId }: Backup, revision: bigint | undefined, known: AllGenerations): Substitute | undefined {
+  const { bases, segments } = historyIn(known, generationId);
   const others = bases.filter(({ backup }) => backup.id !== id);
   const wanted = revision ?? restorableRanges(others, segments).at(-1)?.last;
   const restorePath = wanted === undefined ? undefined : findRestorePath(wanted, others, segments);

@@ -4,22 +4,22 @@ import type { RestorePath } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { RecoveryPoint } from './types.ts';
 
-interface AllLineages {
+interface AllGenerations {
   readonly backups: readonly Backup[];
   readonly segments: readonly StoredSegment[];
   readonly trust: RecoveryPoint['trust'];
 }
 
-/** @param known the backups and segments of all lineages */
+/** @param known the backups and segments of all generations */
 export function recoveryPointOf(
   {
     base: { backup },
     segments,
   }: RestorePath<{ readonly backup: Backup; readonly revision: bigint; readonly first: bigint }, StoredSegment>,
   revision: bigint,
-  known: AllLineages,
+  known: AllGenerations,
 ): RecoveryPoint {
-  const { lineage } = backup.manifest;
+  const { generationId } = backup;
   const newest = BigInt(backup.manifest.revision);
   return {
     backup,
@@ -27,10 +27,11 @@ export function recoveryPointOf(
     revision,
     trust: known.trust,
     later: known.backups.filter(
-      ({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined && BigInt(manifest.revision) > newest,
+      (backup) => backup.generationId === generationId && backup.suspect === undefined && BigInt(backup.manifest.revision) > newest,
     ),
     others: known.segments.filter(
-      (each) => each.lineage === lineage && each.last > newest && each.first <= revision && !segments.some(({ key }) => key === each.key),
+      (each) =>
+        each.generationId === generationId && each.last > newest && each.first <= revision && !segments.some(({ key }) => key === each.key),
     ),
   };
 }

@@ -8,7 +8,7 @@ export interface RecoveryPoint {
   readonly revision: bigint;
   /** The signers whose changes are trusted. If undefined, signatures are not checked. */
   readonly trust: Trust | undefined;
-  /** Later backups of the same lineage, oldest first. They show whether the changes belong to it. */
+  /** Later backups of the same generation, oldest first. They show whether the changes belong to it. */
   readonly later?: readonly Backup[];
   /** Segments that contain some of the same revisions, but are not needed. */
   readonly others?: readonly StoredSegment[];

@@ -1,8 +1,9 @@
 /** Finds the data on this host that a restore would move aside. */
+import { relatedClusterIds } from '../../catalog/generations/cluster-ids.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { resolveLocation } from '../build/directory/location.ts';
-import { type Doubt, findDoubt, lineageOf } from '../old-data.ts';
+import { type Doubt, findDoubt } from '../old-data.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 
 export interface OldData {
@@ -26,7 +27,7 @@ export async function inspectOldData(
     clusterId: source.backup?.manifest.clusterId ?? source.clusterId,
     members: summary?.members ?? [],
     // The same restore may have run here before.
-    lineage: [...lineageOf(catalog), hex(cluster.clusterId)],
+    relatedIds: [...relatedClusterIds(catalog), hex(cluster.clusterId)],
   };
   const paths: DataPaths[] = [];
   const doubts: Doubt[] = [];

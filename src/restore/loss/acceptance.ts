@@ -53,7 +53,7 @@ export async function readRunningLoss(
 /** @param newest the newest backup of the generation that is accepted */
 export async function readGenerationLoss(stored: StoredData, newest: Backup, signal: AbortSignal): Promise<LossAccount> {
   const { catalog } = stored;
-  const earlier = openBackupsOf(catalog).filter(({ manifest }) => manifest.lineage !== newest.manifest.lineage);
+  const earlier = openBackupsOf(catalog).filter((backup) => backup.generationId !== newest.generationId);
   const readBackup = (backup: Backup): Promise<DataCopy> => readStoredCopy(stored, backup, BigInt(backup.manifest.revision), signal);
   const beforeDiscontinuities = await Promise.all(backupsBeforeDiscontinuities(catalog).map(readBackup));
   return readAccount(await readBackup(newest), [...(await readStoredCopies(stored, earlier, signal)), ...beforeDiscontinuities], signal);
@@ -63,8 +63,8 @@ export async function readGenerationLoss(stored: StoredData, newest: Backup, sig
 function backupsBeforeDiscontinuities({ discontinuities, backups }: Catalog): Backup[] {
   const open = discontinuities.filter(({ accepted }) => !accepted);
   const before = open.flatMap(
-    ({ lineage, asOfMs }) =>
-      backups.findLast((each) => holdsHistory(each) && each.manifest.lineage === lineage && each.asOfMs < asOfMs) ?? [],
+    ({ generationId, asOfMs }) =>
+      backups.findLast((each) => holdsHistory(each) && each.generationId === generationId && each.asOfMs < asOfMs) ?? [],
   );
   return [...new Set(before)];
 }

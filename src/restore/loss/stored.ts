@@ -1,4 +1,5 @@
 /** Finds the histories in the stores: the newest backup of a generation, and the change log after it. */
+import { isAccepted } from '../../catalog/generations/states.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
@@ -32,8 +33,11 @@ export async function listStoredData(catalog: Catalog, inputs: StoreInputs, sign
 /** Returns the newest backup of each history that no operator has given up, oldest first. */
 export function openBackupsOf(catalog: Catalog): Backup[] {
   const counting = catalog.backups.filter((backup) => holdsHistory(backup) && backup.supersededBy === undefined);
-  const generations = catalog.generations.filter(({ lineage }) => counting.some(({ manifest }) => manifest.lineage === lineage));
-  return openGenerationsOf(generations).flatMap(({ lineage }) => counting.findLast(({ manifest }) => manifest.lineage === lineage) ?? []);
+  const generations = catalog.generations.flatMap((generation) => {
+    const newest = counting.findLast(({ generationId }) => generationId === generation.id);
+    return newest === undefined ? [] : { newest, accepted: isAccepted(generation) };
+  });
+  return openGenerationsOf(generations).map(({ newest }) => newest);
 }
 
 /** Returns where the history of each backup ends, and the stores that may have more. */
@@ -57,29 +61,30 @@ export async function readStoredCopy(stored: StoredData, backup: Backup, revisio
 }
 
 /** Includes the change log after the backup. */
-export function lastRevisionOf({ manifest }: Backup, { segments }: StoredData): bigint {
-  const ends = segments.filter(({ lineage }) => lineage === manifest.lineage).map(({ last }) => last);
+export function lastRevisionOf({ generationId, manifest }: Backup, { segments }: StoredData): bigint {
+  const ends = segments.filter((segment) => segment.generationId === generationId).map(({ last }) => last);
   return ends.reduce((most, last) => (last > most ? last : most), BigInt(manifest.revision));
 }
 
-/** Within a lineage, each backup was compared with the one before it, except at a discontinuity. */
+/** Within a generation, each backup was compared with the one before it, except at a discontinuity. */
 function branchOf(backup: Backup, { discontinuities }: Catalog): string {
   if (isImported(backup)) return backup.id;
-  const { lineage } = backup.manifest;
+  const { generationId } = backup;
   return (
-    discontinuities.findLast((discontinuity) => discontinuity.lineage === lineage && discontinuity.asOfMs <= backup.asOfMs)?.id ?? lineage
+    discontinuities.findLast((discontinuity) => discontinuity.generationId === generationId && discontinuity.asOfMs <= backup.asOfMs)?.id ??
+    generationId
   );
 }
 
 /** @returns nothing unless a readable segment ends at this revision */
 async function readLastFingerprints(
   stored: StoredData,
-  { manifest }: Backup,
+  { generationId, manifest }: Backup,
   revision: bigint,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { segments, stores, identities } = stored;
-  const segment = segments.find(({ lineage, last }) => lineage === manifest.lineage && last === revision);
+  const segment = segments.find((each) => each.generationId === generationId && each.last === revision);
   if (segment === undefined || segment.bytes > MAX_SEGMENT_BYTES) return [];
   const reading = withTimeout(TAIL_TIMEOUT_MS, signal, (limited) => readTail([segment], { stores, identities, signal: limited }));
   const tail = await reading.catch(() => undefined);

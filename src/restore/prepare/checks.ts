@@ -30,7 +30,7 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
     checkDirectories(request, rules, signal),
   ]);
   const isBlockedByMember = running.refusal !== undefined;
-  const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], acceptances: [] }, {
+  const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], facts: [] }, {
     clusterId: hex(request.cluster.clusterId),
     attempt: request.attempt,
     // One refusal for the same cluster is enough.

@@ -1,4 +1,5 @@
 /** Works out what a restore would build: the identity of the new cluster, and its directories on this host. */
+import { relatedClusterIds } from '../../catalog/generations/cluster-ids.ts';
 import { resolve } from 'node:path';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
@@ -12,7 +13,6 @@ import type { ResolvedMembers } from '../build/targets.ts';
 import type { BuildRequest, Content } from '../build/types.ts';
 import type { ChosenMinor } from '../build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
-import { lineageOf } from '../old-data.ts';
 import { findUserOfData, readUnitNeeds } from './etcd-unit.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
@@ -75,7 +75,7 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
 
 function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {
   const { source, summary } = opened;
-  const clusterIds = [opened.clusterId, source.backup?.manifest.clusterId, ...lineageOf(catalog)];
+  const clusterIds = [opened.clusterId, source.backup?.manifest.clusterId, ...relatedClusterIds(catalog)];
   return {
     clusterIds: clusterIds.filter((id) => id !== undefined),
     instances,

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -23,13 +23,13 @@ beforeEach(async () => {
 });
 
 function segment(first: bigint, last: bigint, time: string): StoredSegment {
-  const { lineage } = catalog.backups[0]!.manifest;
-  return { key: `${first}`, lineage, first, last, encrypted: false, bytes: 1, storedMs: Date.parse(day(time)), stores: ['local'] };
+  const { generationId } = catalog.backups[0]!;
+  return { key: `${first}`, generationId, first, last, encrypted: false, bytes: 1, storedMs: Date.parse(day(time)), stores: ['local'] };
 }
 
 function newerThan(index: number, segments: readonly StoredSegment[] = [], revision?: bigint): string[] {
   const { manifest, asOfMs: timeMs } = catalog.backups[index]!;
-  const chosen = { timeMs, revision: revision ?? BigInt(manifest.revision), lineage: manifest.lineage };
+  const chosen = { timeMs, revision: revision ?? BigInt(manifest.revision), generationId: manifest.lineage };
   return newerRestorePoints(chosen, catalog, segments).map(({ kind, time, args }) =>
     `${kind} ${time.slice(11, 16)} ${args.slice(1).join(' ')}`.trim(),
   );
@@ -51,7 +51,7 @@ describe('data that is newer than the chosen data', () => {
   });
 
   test('can have a lower revision after the cluster was restored', async () => {
-    backup('06:00', '90', { lineage: LINEAGE_TWO, clusterId: 'abc' });
+    backup('06:00', '90', { lineage: GENERATION_TWO, clusterId: 'abc' });
     catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
     expect(newerThan(4)).toEqual(['backup 06:00']);
   });

@@ -18,25 +18,25 @@ const MAX_SHOWN = 3;
 
 /** Returns the latest point in time in the change log and the newest backups, if they are newer than the chosen data. */
 export function newerRestorePoints(
-  { timeMs, revision, lineage }: { readonly timeMs: number; readonly revision: bigint; readonly lineage: string },
+  { timeMs, revision, generationId }: { readonly timeMs: number; readonly revision: bigint; readonly generationId: string },
   { backups }: Pick<Catalog, 'backups'>,
   segments: readonly StoredSegment[],
 ): NewerRestorePoint[] {
   const usable = backups.filter((backup) => isEligible(backup) && !isImported(backup));
-  const newest = usable.at(-1)?.manifest.lineage ?? lineage;
+  const newest = usable.at(-1)?.generationId ?? generationId;
   const pointInTime = lastRecorded(newest, usable, segments);
   const all = [
-    ...(pointInTime === undefined ? [] : [{ ...pointInTime, kind: 'changes' as const, lineage: newest }]),
+    ...(pointInTime === undefined ? [] : [{ ...pointInTime, kind: 'changes' as const, generationId: newest }]),
     ...usable.toReversed().map((backup) => ({
       kind: 'backup' as const,
       backup,
-      lineage: backup.manifest.lineage,
+      generationId: backup.generationId,
       revision: BigInt(backup.manifest.revision),
       timeMs: backup.asOfMs,
     })),
   ];
   return all
-    .filter((each) => (each.lineage === lineage ? each.revision > revision : each.timeMs > timeMs))
+    .filter((each) => (each.generationId === generationId ? each.revision > revision : each.timeMs > timeMs))
     .slice(0, MAX_SHOWN)
     .map((each) => ({
       kind: each.kind,
@@ -48,12 +48,12 @@ export function newerRestorePoints(
 
 /** Returns the newest restorable revision, if restoring it needs the change log. */
 function lastRecorded(
-  lineage: string,
+  generationId: string,
   backups: readonly Backup[],
   all: readonly StoredSegment[],
 ): { readonly backup: Backup; readonly revision: bigint; readonly timeMs: number } | undefined {
-  const segments = all.filter((segment) => segment.lineage === lineage);
-  const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
+  const segments = all.filter((segment) => segment.generationId === generationId);
+  const own = backups.filter((backup) => backup.generationId === generationId);
   const bases = own.map((backup) => ({
     backup,
     revision: BigInt(backup.manifest.revision),

@@ -228,6 +228,6 @@ async function readDataAge(
     time: new Date(timeMs).toISOString(),
     ageMs: Math.max(0, now().getTime() - timeMs),
     revision,
-    newer: newerRestorePoints({ timeMs, revision, lineage: backup.manifest.lineage }, catalog, segments),
+    newer: newerRestorePoints({ timeMs, revision, generationId: backup.generationId }, catalog, segments),
   };
 }

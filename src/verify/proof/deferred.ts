@@ -8,7 +8,7 @@ import { createScratch } from '../../archive/scratch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { memberLabel } from '../../catalog/majority.ts';
 import { writeCheck } from '../../catalog/facts.ts';
-import { generationFor } from '../../catalog/history/generations.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { factContext } from '../../catalog/signing/settings.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -31,7 +31,7 @@ import { provableBackups } from './history.ts';
 import { subjectOf } from './local.ts';
 import { prepareProofPlan } from './prepare-plan.ts';
 import { evaluateProof, type Verdict } from './verdict.ts';
-import { identifyGeneration, type ProbedCluster } from '../../changes/own-generation.ts';
+import { measureOwner, type ProbedCluster } from '../../changes/probe-owner.ts';
 
 export interface ProveResult {
   readonly cluster: string;
@@ -70,7 +70,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
         access,
         catalog,
         view,
-        lineage: await findOwnLineage(catalog, { view, access }, signal),
+        generationId: await findOwnGenerationId(catalog, { view, access }, signal),
         identities: await loadIdentities(cluster),
         context: { ...context, signal },
         hashOptions: {
@@ -80,7 +80,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
         },
       };
       const lines: ProveLine[] = [];
-      for (const backup of provableBackups(catalog, run.lineage)) lines.push(await proveBackup(backup, run));
+      for (const backup of provableBackups(catalog, run.generationId)) lines.push(await proveBackup(backup, run));
       return { cluster: name, lines };
     });
   } finally {
@@ -89,8 +89,8 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
 }
 
 /** A copied VM has the cluster ID of its original, whose backups would look suspect to it. */
-async function findOwnLineage(catalog: Catalog, probed: ProbedCluster, signal: AbortSignal): Promise<string | undefined> {
-  return generationFor(await identifyGeneration(catalog, probed, signal), undefined)?.lineage;
+async function findOwnGenerationId(catalog: Catalog, probed: ProbedCluster, signal: AbortSignal): Promise<string | undefined> {
+  return generationFor(await measureOwner(catalog, probed, signal), undefined)?.id;
 }
 
 interface ProveRun {
@@ -99,7 +99,7 @@ interface ProveRun {
   readonly access: ClusterAccess;
   readonly catalog: Catalog;
   readonly view: ClusterView;
-  readonly lineage: string | undefined;
+  readonly generationId: string | undefined;
   readonly identities: readonly string[] | undefined;
   readonly context: JobContext;
   readonly hashOptions: HashRequestOptions;

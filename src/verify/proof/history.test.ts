@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Backup } from '../../catalog/types.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, sampleManifest } from '../../../test/support/backups/manifests.ts';
 import { expectedKeys, proofHistory, provableBackups } from './history.ts';
 
 const proof: Proof = { revision: '41', compactRevision: '12', hash: 7, members: ['m2'], tookMs: 40, bytes: 1_000 };
@@ -14,6 +14,7 @@ function backup(hour: number, fields: Partial<Manifest> = {}, later: Partial<Bac
   return {
     id: `at-${hour}`,
     cluster: 'prod',
+    generationId: manifest.lineage,
     timeMs: Date.parse(manifest.time),
     asOfMs: Date.parse(manifest.time),
     manifest,
@@ -29,15 +30,15 @@ function backup(hour: number, fields: Partial<Manifest> = {}, later: Partial<Bac
 }
 
 describe('the proof history', () => {
-  test('contains all compared members and times of this lineage only', () => {
+  test('contains all compared members and times of this generation only', () => {
     const backups = [
-      backup(1, { lineage: LINEAGE_TWO, proof }),
+      backup(1, { lineage: GENERATION_TWO, proof }),
       backup(2, { proof }),
       backup(3),
       backup(4, { proof, disagreement }),
       backup(5, {}, { proof: { ...proof, members: ['m1'] } }),
     ];
-    const { proofs, sinceMs } = proofHistory({ backups }, LINEAGE_ONE);
+    const { proofs, sinceMs } = proofHistory({ backups }, GENERATION_ONE);
     expect(sinceMs).toBe(backups[1]!.timeMs);
     expect(proofs).toEqual([
       { timeMs: backups[1]!.timeMs, members: ['m2'], tookMs: 40, bytes: 1_000, keyCount: 12 },
@@ -51,22 +52,22 @@ describe('the proof history', () => {
     const queried: bigint[] = [];
     const keys = { since: (revision: bigint) => (queried.push(revision), 1_000), bytes: 4_000 };
     const backups = [backup(1, { keyCount: 30, revision: '900' }), backup(2, { revision: '950', keyCount: undefined } as never)];
-    expect(expectedKeys({ backups }, LINEAGE_ONE, keys, 1_000)).toBe(280);
-    expect(expectedKeys({ backups }, LINEAGE_TWO, keys, 4_000)).toBe(1_000);
+    expect(expectedKeys({ backups }, GENERATION_ONE, keys, 1_000)).toBe(280);
+    expect(expectedKeys({ backups }, GENERATION_TWO, keys, 4_000)).toBe(1_000);
     expect(queried).toEqual([900n, 0n]);
   });
 
   test('keeps a disagreement until the next comparison', () => {
     const withDisagreement = backup(1, { proof, disagreement });
-    expect(proofHistory({ backups: [withDisagreement] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
-    expect(proofHistory({ backups: [withDisagreement, backup(2)] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
-    expect(proofHistory({ backups: [withDisagreement, backup(2), backup(3, { proof })] }, LINEAGE_ONE).disagreement).toBeUndefined();
+    expect(proofHistory({ backups: [withDisagreement] }, GENERATION_ONE).disagreement).toEqual(disagreement);
+    expect(proofHistory({ backups: [withDisagreement, backup(2)] }, GENERATION_ONE).disagreement).toEqual(disagreement);
+    expect(proofHistory({ backups: [withDisagreement, backup(2), backup(3, { proof })] }, GENERATION_ONE).disagreement).toBeUndefined();
   });
 });
 
 describe('backups that can still be proved', () => {
   const unproved = (code: string) => ({ unproved: { code, reason: 'why' } });
-  const ids = (...backups: Backup[]): string[] => provableBackups({ backups }, LINEAGE_ONE).map(({ id }) => id);
+  const ids = (...backups: Backup[]): string[] => provableBackups({ backups }, GENERATION_ONE).map(({ id }) => id);
 
   test('are the newest ones without a proof for a temporary reason, newest first', () => {
     expect(ids(backup(1, unproved('lagging')), backup(2, { proof }), backup(3, unproved('stall-too-long')))).toEqual(['at-3', 'at-1']);
@@ -85,11 +86,11 @@ describe('backups that can still be proved', () => {
     expect(ids(backup(1, { ...newer, storageVersion: '3.9.0' }), backup(2, { ...newer, storageVersion: '3.7.0' }))).toEqual(['at-2']);
   });
 
-  test('exclude backups of a different lineage, suspect, proved or missing backups, and backups that predate proofs', () => {
+  test('exclude backups of a different generation, suspect, proved or missing backups, and backups that predate proofs', () => {
     const copy = { store: 'local', manifest: 'present', data: 'missing', check: undefined, intactMs: {}, verified: false } as const;
     expect(
       ids(
-        backup(1, { ...unproved('timeout'), lineage: LINEAGE_TWO }),
+        backup(1, { ...unproved('timeout'), lineage: GENERATION_TWO }),
         backup(2, unproved('timeout'), { suspect: 'why' }),
         backup(3, unproved('timeout'), { proof }),
         backup(4, unproved('timeout'), { copies: [copy] }),

@@ -13,14 +13,14 @@ import { currentDisagreement } from '../../catalog/majority.ts';
 export interface ProofHistory {
   /** Oldest first. */
   readonly proofs: readonly PastProof[];
-  /** Time of the oldest backup of this lineage. */
+  /** Time of the oldest backup of this generation. */
   readonly sinceMs: number | undefined;
   /** Set while members disagree. */
   readonly disagreement: Manifest['disagreement'] | undefined;
 }
 
-export function proofHistory(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): ProofHistory {
-  const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
+export function proofHistory(catalog: Pick<Catalog, 'backups'>, generationId: string | undefined): ProofHistory {
+  const backups = catalog.backups.filter((backup) => backup.generationId === generationId);
   return { proofs: backups.flatMap(pastProof), sinceMs: backups[0]?.timeMs, disagreement: currentDisagreement(backups) };
 }
 
@@ -42,8 +42,13 @@ export interface KeyEstimate {
  * Estimates the number of keys: the count of the newest backup that has one, plus the keys written since.
  * @param inUse the size of the file without free pages
  */
-export function expectedKeys({ backups }: Pick<Catalog, 'backups'>, lineage: string | undefined, keys: KeyEstimate, inUse: number): number {
-  const last = backups.findLast(({ manifest }) => manifest.lineage === lineage && manifest.keyCount !== undefined)?.manifest;
+export function expectedKeys(
+  { backups }: Pick<Catalog, 'backups'>,
+  generationId: string | undefined,
+  keys: KeyEstimate,
+  inUse: number,
+): number {
+  const last = backups.findLast((backup) => backup.generationId === generationId && backup.manifest.keyCount !== undefined)?.manifest;
   const since = keys.since(last === undefined ? 0n : BigInt(last.revision));
   return (last?.keyCount ?? 0) + Math.round(since * Math.min(1, inUse / Math.max(1, keys.bytes)));
 }
@@ -53,8 +58,8 @@ const PERMANENT_UNPROVED_CODES: ReadonlySet<string> = new Set(['disabled', 'dama
 /** The revisions of older backups are probably compacted. */
 const MAX_PROVABLE_BACKUPS = 3;
 
-/** Backups of this lineage that members may still confirm, newest first. */
-export function provableBackups(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): Backup[] {
+/** Backups of this generation that members may still confirm, newest first. */
+export function provableBackups(catalog: Pick<Catalog, 'backups'>, generationId: string | undefined): Backup[] {
   return catalog.backups
     .filter((backup) => {
       const { manifest, proof, suspect, copies } = backup;
@@ -62,7 +67,7 @@ export function provableBackups(catalog: Pick<Catalog, 'backups'>, lineage: stri
       const isOpen = proof === undefined && suspect === undefined && unproved !== undefined && !PERMANENT_UNPROVED_CODES.has(unproved.code);
       // Ignore the recorded code, because this version may know the schema.
       const isKnown = unprovableSchema(manifest) === undefined;
-      return manifest.lineage === lineage && isOpen && isKnown && copies.some(({ store }) => hasCompleteCopy(backup, store));
+      return backup.generationId === generationId && isOpen && isKnown && copies.some(({ store }) => hasCompleteCopy(backup, store));
     })
     .slice(-MAX_PROVABLE_BACKUPS)
     .reverse();

@@ -15,7 +15,7 @@ export interface PlanContext {
   readonly access: ClusterAccess;
   readonly view: ClusterView;
   readonly catalog: Catalog;
-  readonly lineage: string | undefined;
+  readonly generationId: string | undefined;
   /** The number of keys, or the input for an estimate if they have not been counted yet. */
   readonly keys: number | KeyEstimate;
   /** The name of the member that streamed the snapshot. */
@@ -29,7 +29,7 @@ export async function prepareProofPlan({
   access,
   view,
   catalog,
-  lineage,
+  generationId,
   keys,
   source,
   context,
@@ -38,12 +38,12 @@ export async function prepareProofPlan({
   const otherSides = view.divergence?.filter((side) => source !== undefined && !namesIn(side).includes(source));
   const members = view.members.filter(({ id }) => sideOf(otherSides, id) === undefined);
   const statuses = await refreshStatuses(access, { ...view, members }, context.signal);
-  const { proofs, sinceMs, disagreement } = proofHistory(catalog, lineage);
+  const { proofs, sinceMs, disagreement } = proofHistory(catalog, generationId);
   const inUse = Math.max(0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse));
   const nowMs = context.now().getTime();
   return planProof({
     statuses,
-    keyCount: typeof keys === 'number' ? keys : expectedKeys(catalog, lineage, keys, inUse),
+    keyCount: typeof keys === 'number' ? keys : expectedKeys(catalog, generationId, keys, inUse),
     history: proofs,
     sinceMs,
     disagreeing: disagreement?.members ?? [],

@@ -72,14 +72,14 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
   await using daemon = await start();
   await until(
     async () =>
-      new Set((await segments()).map(({ lineage }) => lineage)).size === 1 &&
+      new Set((await segments()).map(({ generationId }) => generationId)).size === 1 &&
       (await daemon.metric('etcd_warden_backup_last_revision')) === 79,
     () => daemon.output(),
   );
   await write('second', 85);
   await waitForRevision(85n, daemon);
   expect(await daemon.metric('etcd_warden_changes_breaks_total', { reason: 'other-history' })).toBe(1);
-  const histories = Map.groupBy(await segments(), ({ lineage }) => lineage);
+  const histories = Map.groupBy(await segments(), ({ generationId }) => generationId);
   expect([...histories.values()].map((own) => coverage(own).map(({ last }) => last))).toEqual(expect.arrayContaining([[50n], [85n]]));
 
   const from = ['--from', join(directory, 'store'), '--cluster', 'main'];

@@ -8,7 +8,7 @@ import { checkDeletedObjects } from '../../../src/doctor/backups/deleted-objects
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
-import { LINEAGE_ONE } from '../../support/backups/manifests.ts';
+import { GENERATION_ONE } from '../../support/backups/manifests.ts';
 import { product } from '../../support/product.ts';
 import { writeSegment } from '../../support/backups/change-log.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -31,7 +31,7 @@ test('small segments are joined, except in a bucket that retains deleted objects
     const outcomes: Record<string, unknown> = {};
     for (const bucket of BUCKETS) {
       for (let revision = 1n; revision <= SEGMENTS; revision += 1n) {
-        const range = { cluster: 'main', lineage: LINEAGE_ONE, first: revision, last: revision };
+        const range = { cluster: 'main', lineage: GENERATION_ONE, first: revision, last: revision };
         const { key, body } = writeSegment({ ...range, entries: recordAt(revision), records: 1 });
         await gateway.client.send(new PutObjectCommand({ Bucket: bucket, Key: key, Body: body }));
       }

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Tests change logs that mix two histories under one lineage, as older releases wrote them, and conflicting or damaged segments. */
+/** Tests change logs that mix two histories under one generation, as older releases wrote them, and conflicting or damaged segments. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';

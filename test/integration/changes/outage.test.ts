@@ -39,7 +39,7 @@ test('changes are buffered locally while a store is down; the recorder warns whe
     const stop = new AbortController();
     const ended = record({
       access,
-      lineage: '0123456789abcdef',
+      generationId: '0123456789abcdef',
       clusterId: hex(clusterId),
       last,
       directory: join(directory, 'changes'),

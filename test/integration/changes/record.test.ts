@@ -19,7 +19,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('record');
 afterAll(() => removeDirectory(directory));
-const LINEAGE = '0123456789abcdef';
+const GENERATION = '0123456789abcdef';
 
 interface Recording {
   readonly store: Store;
@@ -37,7 +37,7 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
   const stop = new AbortController();
   const ended = record({
     access,
-    lineage: LINEAGE,
+    generationId: GENERATION,
     clusterId: hex(clusterId),
     last,
     directory: join(directory, name, 'changes'),

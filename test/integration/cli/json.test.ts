@@ -9,7 +9,7 @@ import { program } from '../../../tools/programs.ts';
 import { seedBackup } from '../../support/backups/backups.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
-import { LINEAGE_TWO } from '../../support/backups/manifests.ts';
+import { GENERATION_TWO } from '../../support/backups/manifests.ts';
 import { covers, type Documented, documentedFields, isUndocumented, pathsOf } from '../../support/json-docs.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
@@ -204,7 +204,7 @@ describe('what --json prints', () => {
     const restored = join(directory, 'restored');
     seedDirectory(restored, (stores) => {
       seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' });
-      seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: LINEAGE_TWO });
+      seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: GENERATION_TWO });
     });
     expect((await call('accept-cluster', ['accept-cluster', '--from', restored], 0))['stores']).toEqual([{ store: 'local', error: null }]);
   });

@@ -92,7 +92,7 @@ test('--replace names both clusters, leaves a store in the data directory in pla
   await run('sh', ['-c', /^ +(mv .* && mv .*)$/mu.exec(stdout)![1]!], {});
   expect(wal()).toEqual(before);
 
-  // The cluster that a restore of this backup created is in its lineage.
+  // The cluster that a restore of this backup created is related to it.
   await warden(args);
   const again = await warden([...args, '--attempt', '2']);
   expect(again).toMatchObject({ code: 0, stdout: expect.not.stringContaining('different cluster') });

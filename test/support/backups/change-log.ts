@@ -53,7 +53,7 @@ export function writeSegment({ cluster = 'default', lineage, first, last, entrie
   for (const part of [encodeHeader(header), ...entries]) void writer.write(part);
   void writer.end(last, records);
   const plain = Buffer.concat(parts);
-  return { key: segmentKey(cluster, { lineage, first, last, encrypted: false }, random), body: zstdCompressSync(plain) };
+  return { key: segmentKey(cluster, { generationId: lineage, first, last, encrypted: false }, random), body: zstdCompressSync(plain) };
 }
 
 /** Reads the changes after `from` from a member's history, as if the newest had just arrived. */

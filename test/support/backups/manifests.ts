@@ -12,8 +12,8 @@ export function seededBytes(seed: number): (length: number) => Uint8Array {
     });
 }
 
-export const LINEAGE_ONE = '0123456789abcdef';
-export const LINEAGE_TWO = 'zyxwvtsrqpnmkjhg';
+export const GENERATION_ONE = '0123456789abcdef';
+export const GENERATION_TWO = 'zyxwvtsrqpnmkjhg';
 
 /** `undefined` removes an optional field. */
 export type ManifestFields = { readonly [Name in keyof Manifest]?: Manifest[Name] | undefined };
@@ -29,7 +29,7 @@ export function sampleManifest(fields: ManifestFields = {}): Manifest {
     time,
     clusterId: 'cdf818194e3a8c32',
     clusterIdAtEnd: 'cdf818194e3a8c32',
-    lineage: LINEAGE_ONE,
+    lineage: GENERATION_ONE,
     member: { id: '8e9e05c52164694d', name: 'm1', endpoint: 'https://10.0.0.1:2379', role: 'leader' },
     etcdVersion: '3.6.16',
     storageVersion: '3.6.0',
@@ -61,7 +61,7 @@ export function sampleAcceptance(fields: Partial<Acceptance> = {}): Acceptance {
     kind: 'accept',
     time: '2026-11-22T12:00:00.000Z',
     tool: 'etcd-warden 0.1.0',
-    lineage: LINEAGE_TWO,
+    lineage: GENERATION_TWO,
     clusterId: 'cdf818194e3a8c32',
     ...fields,
   };
@@ -73,7 +73,7 @@ export function sampleRestore(fields: { readonly [Name in keyof RestoreRecord]?:
     schema: 1,
     tool: 'etcd-warden 0.1.0',
     time: '2026-11-22T11:00:00.000Z',
-    source: { backup: '20261122T100000123Z-k3f9qa', cluster: 'prod', lineage: LINEAGE_ONE, databaseSha256: 'b'.repeat(64) },
+    source: { backup: '20261122T100000123Z-k3f9qa', cluster: 'prod', lineage: GENERATION_ONE, databaseSha256: 'b'.repeat(64) },
     attempt: 1,
     token: `restore-${'5a'.repeat(12)}`,
     clusterId: 'b0c4e1f2a3d4c5b6',

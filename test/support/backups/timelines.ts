@@ -1,7 +1,7 @@
 /** Catalogs and change logs whose times are whole hours after `START`. */
-import { generationsOf } from '../../../src/catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
-import { LINEAGE_ONE, sampleManifest } from './manifests.ts';
+import { catalogOf } from './generations.ts';
+import { GENERATION_ONE, sampleManifest } from './manifests.ts';
 
 export const HOUR = 3_600_000;
 export const START = Date.parse('2026-11-01T00:00:00.000Z');
@@ -10,27 +10,38 @@ export interface Seeded {
   readonly hour: number;
   readonly revision: number;
   readonly first?: number;
-  readonly lineage?: string;
+  readonly generationId?: string;
 }
 
 export function catalogWith(seeds: readonly Seeded[]): Catalog {
-  const backups = seeds.map(({ hour, revision, first = revision, lineage = LINEAGE_ONE }): Backup => {
+  const backups = seeds.map(({ hour, revision, first = revision, generationId = GENERATION_ONE }): Backup => {
     const timeMs = START + hour * HOUR;
     const time = new Date(timeMs).toISOString();
     const marks = [{ time, revision: String(revision) }];
-    const manifest = sampleManifest({ time, revision: String(revision), compactRevision: String(first), lineage, marks });
+    const manifest = sampleManifest({ time, revision: String(revision), compactRevision: String(first), lineage: generationId, marks });
     const copy = { store: 'a', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true } as const;
     const unset = { held: undefined, suspect: undefined, proof: undefined };
     const { id, cluster } = manifest;
-    return { id, cluster, timeMs, asOfMs: timeMs, manifest, copies: [copy], state: 'complete', unasked: [], drills: [], ...unset };
+    return {
+      id,
+      cluster,
+      generationId,
+      timeMs,
+      asOfMs: timeMs,
+      manifest,
+      copies: [copy],
+      state: 'complete',
+      unasked: [],
+      drills: [],
+      ...unset,
+    };
   });
-  const rest = { discontinuities: [], acceptances: [], anomalies: [], leftovers: [], unreachable: [] };
-  return { cluster: 'prod', backups, generations: generationsOf(backups, []), ...rest };
+  return catalogOf(backups);
 }
 
-export const segment = (hour: number, first: number, last: number, lineage = LINEAGE_ONE) => ({
-  key: `${lineage}/${first}-${last}`,
-  lineage,
+export const segment = (hour: number, first: number, last: number, generationId = GENERATION_ONE) => ({
+  key: `${generationId}/${first}-${last}`,
+  generationId,
   first: BigInt(first),
   last: BigInt(last),
   storedMs: START + hour * HOUR,

@@ -1,10 +1,11 @@
 /** Applies the real choice of backups to a modelled store. Each write of the model is one key. */
 import { isEligible, newestAcceptedBackup } from '../../../src/catalog/eligible.ts';
-import { withEmptiedMarked } from '../../../src/catalog/history/emptied.ts';
-import { confirmedLineages, generationsOf } from '../../../src/catalog/history/generations.ts';
+import { withEmptiedMarked } from '../../../src/catalog/generations/emptied.ts';
+import { confirmedIdsOf } from '../../../src/catalog/generations/states.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
 import { chooseBackup } from '../../../src/restore/choose-backup.ts';
-import { sampleAcceptance, sampleManifest } from '../backups/manifests.ts';
+import { catalogOf, storedFact } from '../backups/generations.ts';
+import { sampleManifest } from '../backups/manifests.ts';
 
 interface Stored {
   readonly clusterId: string;
@@ -31,28 +32,24 @@ export class ModelCatalog<Data extends Stored> {
 
   /** @param stored oldest first. The ID of each is `backup-INDEX` */
   constructor(stored: readonly Data[], isAccepted: (data: Data) => boolean) {
-    const lineageOf = ({ clusterId, history }: Data): string => `${clusterId} ${history}`;
+    const generationIdOf = ({ clusterId, history }: Data): string => `${clusterId} ${history}`;
     const listed = stored.map((data, index): Backup => {
       const { clusterId, writes } = data;
       const id = `backup-${index}`;
-      const manifest = { ...MANIFEST, clusterId, lineage: lineageOf(data), keyCount: writes.length, revision: String(writes.length + 1) };
-      return { ...FACTS, id, timeMs: index, asOfMs: index, manifest };
+      const manifest = {
+        ...MANIFEST,
+        clusterId,
+        lineage: generationIdOf(data),
+        keyCount: writes.length,
+        revision: String(writes.length + 1),
+      };
+      return { ...FACTS, id, generationId: manifest.lineage, timeMs: index, asOfMs: index, manifest };
     });
     for (const [index, { id }] of listed.entries()) this.#dataById.set(id, stored[index]!);
 
-    const acceptances = Array.from(new Set(stored.filter(isAccepted).map(lineageOf)), (lineage) => sampleAcceptance({ lineage }));
-    const backups = withEmptiedMarked(listed, confirmedLineages(listed, acceptances));
-    const generations = generationsOf(backups, acceptances);
-    this.#catalog = {
-      cluster: 'prod',
-      backups,
-      generations,
-      acceptances,
-      discontinuities: [],
-      anomalies: [],
-      leftovers: [],
-      unreachable: [],
-    };
+    const facts = Array.from(new Set(stored.filter(isAccepted).map(generationIdOf)), (lineage) => storedFact({ lineage }));
+    const backups = withEmptiedMarked(listed, confirmedIdsOf(listed, facts));
+    this.#catalog = catalogOf(backups, facts);
   }
 
   /** The backup that guards compare with. */

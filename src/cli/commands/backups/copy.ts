@@ -1,9 +1,10 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
 import type { SegmentCopyLine } from '../../../backup/transfer/copy-segments.ts';
+import { isAccepted } from '../../../catalog/generations/states.ts';
 import { findBackup } from '../../../catalog/find.ts';
 import { type Backup, type Catalog, isImported } from '../../../catalog/types.ts';
 import { usageError } from '../../../errors.ts';
-import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import { IMPORTED_GENERATION } from '../../../format/ids.ts';
 import type { Store } from '../../../store/types.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
@@ -96,12 +97,16 @@ function onSources(catalog: Catalog, sources: readonly Store[], id: string): Cat
 }
 
 /** Different clusters often have the same name, such as `default`. */
-function foreignClusterWarning({ backups, generations }: Catalog, { id, manifest }: Backup, store: string): string | undefined {
+function foreignClusterWarning(
+  { backups, generations }: Catalog,
+  { id, generationId, manifest }: Backup,
+  store: string,
+): string | undefined {
   const backupsOnStore = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
-  const lineages = new Set(backupsOnStore.map((backup) => backup.manifest.lineage));
-  if (lineages.size === 0 || lineages.has(manifest.lineage) || manifest.lineage === IMPORTED_LINEAGE) return undefined;
-  const later = generations.findLast(({ lineage }) => lineage === manifest.lineage || lineages.has(lineage));
-  if (later?.accepted !== false) return undefined;
+  const generationIds = new Set(backupsOnStore.map((backup) => backup.generationId));
+  if (generationIds.size === 0 || generationIds.has(generationId) || generationId === IMPORTED_GENERATION) return undefined;
+  const later = generations.findLast((each) => each.id === generationId || generationIds.has(each.id));
+  if (later === undefined || isAccepted(later)) return undefined;
   return `${store} has backups of a different cluster with the same name, and ${id} belongs to cluster ${manifest.clusterId}. If the copy does not belong there, delete it: \`restore --latest\` uses the newest backup`;
 }
 

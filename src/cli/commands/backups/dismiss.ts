@@ -1,7 +1,7 @@
 import { NAME_EXPECTED } from '../../../config/formats/store-address.ts';
 import { belowPrefix, splitClusterName } from '../../../config/store-prefix.ts';
 import { usageError, WardenError } from '../../../errors.ts';
-import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import { IMPORTED_GENERATION } from '../../../format/ids.ts';
 import { NAME } from '../../../format/object-keys.ts';
 import { withStores } from '../../../store/stores.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
@@ -30,7 +30,7 @@ export const definition = defineCommand({
       throw usageError(`${cluster} is in the configuration, so its backups are expected`, `remove it from ${config.file} first`);
     const names = requiredStores(selected.from.length > 0 ? selected.from : Object.keys(config.stores));
     return withStores(config, names, context.logger, async (stores) => {
-      const [{ loadCatalog }, { listClusters }, { writeAcceptance }, { dismissalOf }] = await Promise.all([
+      const [{ loadCatalog }, { listClusters }, { writeGenerationFact }, { dismissalOf }] = await Promise.all([
         import('../../../catalog/load.ts'),
         import('../../../catalog/clusters.ts'),
         import('../../../catalog/facts.ts'),
@@ -49,15 +49,9 @@ export const definition = defineCommand({
       const clusterStores = stores.filter(
         ({ name }) => newest === undefined || catalog.backups.some(({ copies }) => copies.some(({ store }) => store === name)),
       );
-      const { lineage, clusterId } = newest?.manifest ?? { lineage: IMPORTED_LINEAGE, clusterId: '0' };
-      const fact = {
-        kind: 'ended',
-        lineage,
-        clusterId,
-        ...(newest === undefined ? {} : { backup: newest.id }),
-        ...(reason === undefined ? {} : { reason }),
-      } as const;
-      const outcomes = await writeAcceptance(clusterStores, cluster, fact, signedFactContext(invocation.context, cluster));
+      const generationId = newest?.generationId ?? IMPORTED_GENERATION;
+      const fact = { kind: 'dismissal', generationId, clusterId: newest?.manifest.clusterId ?? '0', backup: newest?.id, reason } as const;
+      const outcomes = await writeGenerationFact(clusterStores, cluster, fact, signedFactContext(invocation.context, cluster));
       const readOnlyStores = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
       const text = `${fullName} is dismissed until it writes to the stores again`;
       return factResult(

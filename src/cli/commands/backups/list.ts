@@ -1,7 +1,6 @@
 import { listClusters } from '../../../catalog/clusters.ts';
 import { isImported } from '../../../catalog/types.ts';
 import { promisedWindow } from '../../../changes/store-bases.ts';
-import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
 import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, describeLacks, sameOrEach } from '../../output/backups.ts';
@@ -68,11 +67,11 @@ export const definition = defineCommand({
             : retentionVerdictsOn(catalog, store, settings.retention, now, changes).map((verdict) => ({ store, ...verdict })),
         );
         const byId = Map.groupBy(verdicts, ({ id }) => id);
-        const generations = catalog.generations.map(({ lineage }) => lineage).filter((lineage) => lineage !== IMPORTED_LINEAGE);
+        const generations = catalog.generations.filter(({ state }) => state !== 'imported').map(({ id }) => id);
         const lacksOf = describeLacks(catalog.backups, (settings?.encryption.recipients.length ?? 0) > 0);
         const rows = catalog.backups.map((backup): BackupRow => ({
           backup,
-          generation: generations.length > 1 && !isImported(backup) ? generations.indexOf(backup.manifest.lineage) + 1 : undefined,
+          generation: generations.length > 1 && !isImported(backup) ? generations.indexOf(backup.generationId) + 1 : undefined,
           retention: sameOrEach((byId.get(backup.id) ?? []).map(({ store, action, reasons }) => [store, `${action}: ${reasons[0] ?? ''}`])),
           lacks: lacksOf(backup),
           nowMs: now.getTime(),

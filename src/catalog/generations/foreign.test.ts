@@ -2,28 +2,29 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, type ManifestFields, sampleRestore } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, type ManifestFields, sampleRestore } from '../../../test/support/backups/manifests.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { findBackup } from '../../catalog/find.ts';
-import { earlierLineages } from '../../catalog/history/generations.ts';
-import { generationsOutlivedBy } from '../../catalog/history/running.ts';
-import { readCatalog } from '../../catalog/read.ts';
-import type { Catalog } from '../../catalog/types.ts';
+import { withOwner } from './owner.ts';
+import { findBackup } from '../find.ts';
+import { earlierGenerationIds } from './states.ts';
+import { generationsOutlivedBy } from './states.ts';
+import { readCatalog } from '../read.ts';
+import type { Catalog } from '../types.ts';
 import { obsoleteSegments } from '../../changes/retention.ts';
 import type { Manifest } from '../../format/types.ts';
-import { retentionVerdictsOn } from './verdicts.ts';
+import { retentionVerdictsOn } from '../../backup/cleanup/verdicts.ts';
 
 const { signal } = new AbortController();
 const HOUR_MS = 3_600_000;
-const PRODUCTION = { lineage: LINEAGE_ONE, clusterId: 'cdf818194e3a8c32' };
-const STAGING = { lineage: LINEAGE_TWO, clusterId: sampleRestore().clusterId };
+const PRODUCTION = { lineage: GENERATION_ONE, clusterId: 'cdf818194e3a8c32' };
+const STAGING = { lineage: GENERATION_TWO, clusterId: sampleRestore().clusterId };
 
 type Site = typeof PRODUCTION & ManifestFields;
 
 class SharedStore {
   readonly store = memoryStore('local');
-  readonly #segments: { key: string; lineage: string; first: bigint; last: bigint; storedMs: number }[] = [];
+  readonly #segments: { key: string; generationId: string; first: bigint; last: bigint; storedMs: number }[] = [];
   nowMs = Date.parse('2026-11-22T10:00:00Z');
 
   static async withThreeBackups(site: Site = PRODUCTION): Promise<SharedStore> {
@@ -38,35 +39,41 @@ class SharedStore {
 
   announceRestore(): void {
     const time = new Date(this.nowMs).toISOString();
-    seedAcceptance([this.store], { kind: 'restore', time, lineage: LINEAGE_ONE, clusterId: STAGING.clusterId, restore: sampleRestore() });
+    seedAcceptance([this.store], {
+      kind: 'restore',
+      time,
+      lineage: GENERATION_ONE,
+      clusterId: STAGING.clusterId,
+      restore: sampleRestore(),
+    });
   }
 
-  /** Takes a backup an hour later, and prunes. @returns the lineages of what the run removes */
+  /** Takes a backup an hour later, and prunes. @returns the generations of what the run removes */
   async run(site: Site, keepLast: number): Promise<{ backups: string[]; segments: string[] }> {
     this.nowMs += HOUR_MS;
     await this.#backUp(site);
-    const catalog = { ...(await this.list()), running: { lineage: site.lineage } };
+    const catalog = withOwner(await this.list(), site.lineage);
     const verdicts = retentionVerdictsOn(catalog, 'local', { ...clusterConfig().retention, keepLast }, new Date(this.nowMs));
     const removed = verdicts.filter(({ action }) => action === 'remove').map(({ id }): Manifest => findBackup(catalog, id).manifest);
     for (const key of [...removed.map(keyOfManifest), ...removed.map(keyOfData)]) this.store.objects.delete(key);
     const segments = obsoleteSegments(catalog, ['local'], { segments: this.#segments, keepMs: keepLast * HOUR_MS }, this.nowMs);
-    return { backups: removed.map(({ lineage }) => lineage), segments: segments.map(({ lineage }) => lineage) };
+    return { backups: removed.map(({ lineage }) => lineage), segments: segments.map(({ generationId }) => generationId) };
   }
 
   async #backUp(site: Site): Promise<void> {
     const before = await this.list();
     const time = new Date(this.nowMs).toISOString();
-    const revision = BigInt(100 + this.#segments.filter(({ lineage }) => lineage === site.lineage).length);
-    this.#segments.push({ key: time, lineage: site.lineage, first: revision, last: revision, storedMs: this.nowMs });
+    const revision = BigInt(100 + this.#segments.filter(({ generationId }) => generationId === site.lineage).length);
+    this.#segments.push({ key: time, generationId: site.lineage, first: revision, last: revision, storedMs: this.nowMs });
     const marks = [{ time, revision: String(revision) }];
     const { id } = seedBackup([this.store], {
       ...site,
       time,
       marks,
       revision: String(revision),
-      follows: earlierLineages(before, site.lineage),
+      follows: earlierGenerationIds(before, site.lineage),
     });
-    for (const { lineage, clusterId } of generationsOutlivedBy(before, site.lineage))
+    for (const { id: lineage, clusterId } of generationsOutlivedBy(before, site.lineage))
       seedAcceptance([this.store], { kind: 'clone', time, lineage, clusterId, backup: id });
   }
 }

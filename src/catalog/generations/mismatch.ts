@@ -1,8 +1,9 @@
-/** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. Pure. */
-import { newestAcceptedBackup } from '../../catalog/eligible.ts';
-import { dataLossOf, describeDataLoss } from '../../catalog/history/emptied.ts';
-import type { Catalog, Generation } from '../../catalog/types.ts';
+/** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. */
+import { newestAcceptedBackup } from '../eligible.ts';
 import { command } from '../../util/quote.ts';
+import type { Catalog } from '../types.ts';
+import { dataLossOf, describeDataLoss } from './emptied.ts';
+import type { Generation } from './types.ts';
 
 export interface Mismatch {
   readonly kind: 'clone' | 'emptied' | 'unaccepted';
@@ -20,10 +21,10 @@ export function describeClone({ cluster }: Catalog): string {
 
 /** @param generation that of the running cluster */
 export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
-  if (generation.clone === true)
+  if (generation.state === 'clone')
     return { kind: 'clone', message: describeClone(catalog), remedy: `To back up both, ${CLONE_REMEDY} \`etcd-warden accept-cluster\`` };
 
-  const newest = catalog.backups.findLast(({ manifest }) => manifest.lineage === generation.lineage);
+  const newest = catalog.backups.findLast((backup) => backup.generationId === generation.id);
   const loss = dataLossOf(catalog, newest);
   if (loss !== undefined)
     return {
@@ -31,7 +32,7 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
       message: `THE DATA OF THE CLUSTER IS GONE: ${describeDataLoss(loss)}`,
       remedy: `To get it back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose, run \`etcd-warden accept-cluster\``,
     };
-  if (generation.accepted) return undefined;
+  if (generation.state !== 'unaccepted') return undefined;
 
   const accepted = newestAcceptedBackup(catalog);
   const wayBack = accepted === undefined ? '' : `To go back to the earlier data, ${howToRecover(accepted.id)}. `;

@@ -1,41 +1,20 @@
 import { describe, expect, test } from 'vitest';
-import { announceRestore } from '../../catalog/facts.ts';
-import { readCatalog } from '../../catalog/read.ts';
-import type { Catalog } from '../../catalog/types.ts';
-import { viewOfStatuses } from '../../../test/support/etcd/membership.ts';
-import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
+import { announceRestore } from '../facts.ts';
+import { readCatalog } from '../read.ts';
+import type { Catalog } from '../types.ts';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, sampleRestore, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { catalogOf } from '../../../test/support/backups/generations.ts';
+import { GENERATION_ONE, sampleRestore, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { refineAssignment, assignLineage, foreignHistoryReason } from './generation.ts';
+import { refineAssignment, assignGeneration } from './assignment.ts';
+import { foreignHistoryReason } from './continuity.ts';
+import type { ObservedMembers } from './types.ts';
 
-const CLUSTER_ID = 0xcdf818194e3a8c32n;
 const random = seededBytes(1);
 
-function status(fields: Partial<MemberStatus>): MemberStatus {
-  return {
-    endpoint: 'http://10.0.0.1:2379',
-    clusterId: CLUSTER_ID,
-    memberId: 1n,
-    name: 'm1',
-    role: 'follower',
-    leader: 1n,
-    version: '3.6.16',
-    storageVersion: undefined,
-    dbSize: 1,
-    dbSizeInUse: 1,
-    dbSizeQuota: undefined,
-    raftIndex: 1n,
-    raftAppliedIndex: 1n,
-    raftTerm: 7n,
-    revision: 50n,
-    alarms: [],
-    latencyMs: 1,
-    ...fields,
-  };
+function observe(fields: Partial<ObservedMembers> = {}): ObservedMembers {
+  return { clusterId: 'cdf818194e3a8c32', revision: 50n, raftTerm: 7n, raftIndex: 1n, hasQuorum: true, ...fields };
 }
-
-const view = (statuses: readonly MemberStatus[], quorum = true): ClusterView => viewOfStatuses(statuses, { quorum });
 
 /** One backup at revision 41 of raft term 7. */
 async function catalogOfOne(): Promise<Catalog> {
@@ -51,34 +30,24 @@ describe('stored backups', () => {
 
   test('of a different cluster, or of a later history, do not protect this cluster', async () => {
     const catalog = await catalogOfOne();
-    expect(foreignHistoryReason(catalog, view([status({})]), later)).toBeUndefined();
-    expect(foreignHistoryReason(catalog, view([status({ clusterId: 5n })]), later)).toMatch(/^the cluster ID is 5/i);
-    expect(foreignHistoryReason(catalog, view([status({ revision: 30n })]), later)).toMatch(/^history moved back/);
+    expect(foreignHistoryReason(catalog, observe(), later)).toBeUndefined();
+    expect(foreignHistoryReason(catalog, observe({ clusterId: '5' }), later)).toMatch(/^the cluster ID is 5/i);
+    expect(foreignHistoryReason(catalog, observe({ revision: 30n }), later)).toMatch(/^history moved back/);
   });
 
   test('are not reported as foreign because members lag without quorum, or because a backup finished after the probe', async () => {
     const catalog = await catalogOfOne();
-    expect(foreignHistoryReason(catalog, view([status({ revision: 30n })], false), later)).toBeUndefined();
+    expect(foreignHistoryReason(catalog, observe({ revision: 30n, hasQuorum: false }), later)).toBeUndefined();
     const [{ timeMs, manifest }] = catalog.backups as [(typeof catalog.backups)[number]];
     const during = timeMs + manifest.timings.totalMs - 1;
-    expect(foreignHistoryReason(catalog, view([status({ revision: 30n })]), during)).toBeUndefined();
-    expect(foreignHistoryReason(catalog, view([status({ revision: 30n })]), during + 2)).toMatch(/^history moved back/);
+    expect(foreignHistoryReason(catalog, observe({ revision: 30n }), during)).toBeUndefined();
+    expect(foreignHistoryReason(catalog, observe({ revision: 30n }), during + 2)).toMatch(/^history moved back/);
   });
 });
 
-describe('the lineage of a backup', () => {
+describe('the generation of a backup', () => {
   test('starts with the first backup, without confirmation', () => {
-    const empty: Catalog = {
-      cluster: 'prod',
-      backups: [],
-      generations: [],
-      discontinuities: [],
-      acceptances: [],
-      anomalies: [],
-      leftovers: [],
-      unreachable: [],
-    };
-    expect(assignLineage(empty, view([status({})]), baseRequest, random)).toMatchObject({
+    expect(assignGeneration(catalogOf([]), observe(), baseRequest, random)).toMatchObject({
       parent: undefined,
       opens: undefined,
       uncertainty: undefined,
@@ -87,23 +56,15 @@ describe('the lineage of a backup', () => {
 
   test('continues in the same cluster, with the newest backup as parent', async () => {
     const catalog = await catalogOfOne();
-    expect(assignLineage(catalog, view([status({})]), baseRequest, random)).toMatchObject({
-      lineage: LINEAGE_ONE,
+    expect(assignGeneration(catalog, observe(), baseRequest, random)).toMatchObject({
+      generationId: GENERATION_ONE,
       parent: { id: catalog.backups[0]?.id },
-    });
-  });
-
-  test('continues if only one member lags behind the last backup', async () => {
-    const behind = status({ revision: 30n });
-    expect(assignLineage(await catalogOfOne(), view([behind, status({ memberId: 2n })]), baseRequest, random)).toMatchObject({
-      lineage: LINEAGE_ONE,
-      opens: undefined,
     });
   });
 
   test('a CLI backup refuses a different cluster ID, with a hint', async () => {
     const catalog = await catalogOfOne();
-    expect(() => assignLineage(catalog, view([status({ clusterId: 5n })]), baseRequest, random)).toThrow(
+    expect(() => assignGeneration(catalog, observe({ clusterId: '5' }), baseRequest, random)).toThrow(
       expect.objectContaining({ code: 'refused', hint: expect.stringMatching(/--accept-cluster.*a name of its own.*configuration file/) }),
     );
   });
@@ -112,8 +73,8 @@ describe('the lineage of a backup', () => {
     ['--accept-cluster', { ...baseRequest, acceptCluster: true }],
     ['the daemon', { ...baseRequest, onNewGeneration: 'open' as const }],
   ])('%s opens a new generation for a different cluster ID', async (_who, request) => {
-    const assignment = assignLineage(await catalogOfOne(), view([status({ clusterId: 5n })]), request, random);
-    expect(assignment.lineage).not.toBe(LINEAGE_ONE);
+    const assignment = assignGeneration(await catalogOfOne(), observe({ clusterId: '5' }), request, random);
+    expect(assignment.generationId).not.toBe(GENERATION_ONE);
     expect(assignment).toMatchObject({ parent: undefined, opens: expect.stringMatching(/the cluster ID is 5/i) });
   });
 
@@ -124,11 +85,11 @@ describe('the lineage of a backup', () => {
     const { signal } = new AbortController();
     await announceRestore([store], restore, { tool: 'etcd-warden 0.1.0', now: new Date('2026-11-22T11:00:00.000Z'), random, signal });
     const catalog = await readCatalog([store], 'prod', { signal });
-    const assignment = assignLineage(catalog, view([status({ clusterId: 5n, revision: 3n })]), baseRequest, random);
+    const assignment = assignGeneration(catalog, observe({ clusterId: '5', revision: 3n }), baseRequest, random);
     expect(assignment).toMatchObject({ parent: undefined, announced: true, accepts: undefined });
     expect(assignment.opens).toContain(`it was restored on 2026-11-22T11:00:00.000Z from ${id}`);
-    expect(assignment.lineage).not.toBe(LINEAGE_ONE);
-    expect(() => assignLineage(catalog, view([status({ clusterId: 6n })]), baseRequest, random)).toThrow(
+    expect(assignment.generationId).not.toBe(GENERATION_ONE);
+    expect(() => assignGeneration(catalog, observe({ clusterId: '6' }), baseRequest, random)).toThrow(
       expect.objectContaining({ code: 'refused', message: expect.stringMatching(/cluster ID is 6/i) }),
     );
   });
@@ -136,39 +97,30 @@ describe('the lineage of a backup', () => {
   test('a cluster that an operator accepted before its first backup is not reported as restored', async () => {
     const catalog = await catalogOfOne();
     const time = '2026-11-22T11:00:00.000Z';
-    const fact = {
-      schema: 1,
-      kind: 'restore',
-      time,
-      tool: 'etcd-warden 0.1.0',
-      lineage: 'imported',
-      clusterId: '5',
-      reason: 'rebuilt',
-    } as const;
-    const assignment = assignLineage(
-      { ...catalog, acceptances: [fact] },
-      view([status({ clusterId: 5n, revision: 3n })]),
-      baseRequest,
-      random,
-    );
+    const fact = { kind: 'advance-acceptance', time, clusterId: '5', reason: 'rebuilt' } as const;
+    const assignment = assignGeneration({ ...catalog, facts: [fact] }, observe({ clusterId: '5', revision: 3n }), baseRequest, random);
     expect(assignment.opens).toContain(`it was accepted on ${time}`);
   });
 
   test('a CLI backup refuses a history that moved back, if the cluster has quorum', async () => {
     const catalog = await catalogOfOne();
-    expect(() => assignLineage(catalog, view([status({ revision: 3n })]), baseRequest, random)).toThrow(
+    expect(() => assignGeneration(catalog, observe({ revision: 3n }), baseRequest, random)).toThrow(
       expect.objectContaining({ code: 'refused', message: expect.stringMatching(/moved back/) }),
     );
   });
 
   test('without quorum, a lower revision only makes the history uncertain, because the member may lag', async () => {
-    const assignment = assignLineage(await catalogOfOne(), view([status({ revision: 3n })], false), baseRequest, random);
-    expect(assignment).toMatchObject({ lineage: LINEAGE_ONE, opens: undefined, uncertainty: expect.stringContaining('without a quorum') });
+    const assignment = assignGeneration(await catalogOfOne(), observe({ revision: 3n, hasQuorum: false }), baseRequest, random);
+    expect(assignment).toMatchObject({
+      generationId: GENERATION_ONE,
+      opens: undefined,
+      uncertainty: expect.stringContaining('without a quorum'),
+    });
   });
 
   test('without quorum, a different cluster ID still means a different cluster', async () => {
     const catalog = await catalogOfOne();
-    expect(() => assignLineage(catalog, view([status({ clusterId: 5n })], false), baseRequest, random)).toThrow(
+    expect(() => assignGeneration(catalog, observe({ clusterId: '5', hasQuorum: false }), baseRequest, random)).toThrow(
       expect.objectContaining({ code: 'refused', message: expect.stringMatching(/cluster ID is 5/i) }),
     );
   });
@@ -176,14 +128,22 @@ describe('the lineage of a backup', () => {
 
 describe('the records of the snapshot', () => {
   const id = 'cdf818194e3a8c32';
-  const evaluated = async (kind: 'same' | 'unknown' | 'other' | undefined, request: Parameters<typeof assignLineage>[2] = baseRequest) => {
+  const evaluated = async (
+    kind: 'same' | 'unknown' | 'other' | undefined,
+    request: Parameters<typeof assignGeneration>[2] = baseRequest,
+  ) => {
     const catalog = await catalogOfOne();
     const comparison = kind === 'other' ? { kind, reason: 'the records of revision 7 are not the same' } : kind && { kind };
-    return refineAssignment(assignLineage(catalog, view([status({})]), request, random), comparison, catalog, id, request, random);
+    return refineAssignment(assignGeneration(catalog, observe(), request, random), comparison, catalog, id, request, random);
   };
 
   test('continue the history if they are the same', async () => {
-    expect(await evaluated('same')).toMatchObject({ lineage: LINEAGE_ONE, relation: 'same', uncertainty: undefined, opens: undefined });
+    expect(await evaluated('same')).toMatchObject({
+      generationId: GENERATION_ONE,
+      relation: 'same',
+      uncertainty: undefined,
+      opens: undefined,
+    });
   });
 
   test('start a new history if they differ: a CLI backup refuses it, and the daemon opens a generation', async () => {
@@ -195,12 +155,12 @@ describe('the records of the snapshot', () => {
       opens: expect.stringContaining('revision 7'),
       accepts: undefined,
     });
-    expect(opened.lineage).not.toBe(LINEAGE_ONE);
+    expect(opened.generationId).not.toBe(GENERATION_ONE);
   });
 
   test('make the history uncertain if no old record is left, which the caller can accept', async () => {
     expect(await evaluated('unknown')).toMatchObject({
-      lineage: LINEAGE_ONE,
+      generationId: GENERATION_ONE,
       relation: 'unknown',
       uncertainty: expect.stringContaining('may be a different etcd'),
     });
@@ -211,7 +171,7 @@ describe('the records of the snapshot', () => {
 
   test('are ignored if the earlier backups have none to compare', async () => {
     expect(await evaluated(undefined)).toMatchObject({
-      lineage: LINEAGE_ONE,
+      generationId: GENERATION_ONE,
       relation: 'assumed',
       uncertainty: undefined,
       opens: undefined,

@@ -1,6 +1,6 @@
 /**
  * An etcd that has lost its volumes starts empty, and the next scheduled backup stores that. Such a backup is intact,
- * but restoring it brings nothing back. Pure.
+ * but restoring it brings nothing back.
  */
 import { refused } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -14,14 +14,14 @@ const MAX_REFILLED_SHARE = 0.9;
 /**
  * Sets `emptiedAfter`.
  * @param backups oldest first
- * @param confirmed the lineages that are known to be the right cluster, however few keys they have
+ * @param confirmed the generations that are known to be the right cluster, however few keys they have
  */
 export function withEmptiedMarked(backups: readonly Backup[], confirmed: ReadonlySet<string>): Backup[] {
   const withData: Backup[] = [];
   return backups.map((backup) => {
-    const { lineage } = backup.manifest;
+    const { generationId } = backup;
     if (isImported(backup)) return backup;
-    const before = confirmed.has(lineage) ? undefined : withData.findLast(({ manifest }) => manifest.lineage !== lineage);
+    const before = confirmed.has(generationId) ? undefined : withData.findLast((backup) => backup.generationId !== generationId);
     if (before !== undefined && hasLostData(backup.manifest, before.manifest)) return { ...backup, emptiedAfter: before.id };
     if (isRestorable(backup)) withData.push(backup);
     return { ...backup, emptiedAfter: undefined };

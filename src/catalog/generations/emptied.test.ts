@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
@@ -11,7 +11,7 @@ const { signal } = new AbortController();
 function storeWith(fields: ManifestFields) {
   const store = memoryStore('local');
   const earlier = seedBackup([store], { keyCount: 1000, revision: '9000' });
-  const later = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', lineage: LINEAGE_TWO, ...fields });
+  const later = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', lineage: GENERATION_TWO, ...fields });
   const find = async (reference: string) => findBackup(await readCatalog([store], 'prod', { signal }), reference).id;
   return { store, earlier, later, find };
 }

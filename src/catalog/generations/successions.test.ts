@@ -1,19 +1,21 @@
 import { describe, expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { type Succession, withChoice } from '../../format/succession.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { retentionView } from '../retention-view.ts';
 import type { Catalog } from '../types.ts';
-import { currentGeneration, detectGeneration, votersBeforeRestore, votersReached } from './generations.ts';
-import { backupsOfCluster } from './successions.ts';
+import { currentGeneration, isAccepted } from './states.ts';
+import { detectGeneration } from './continuity.ts';
+import { votersBeforeRestore, votersReached } from './cluster-ids.ts';
+import { backupsOfCluster } from './owner.ts';
 
-const LINEAGES = { a: LINEAGE_ONE, b: LINEAGE_TWO, c: '33333333333333ab' };
-const FOLLOWS = { a: undefined, b: [LINEAGE_ONE], c: [LINEAGE_TWO, LINEAGE_ONE] };
+const GENERATIONS = { a: GENERATION_ONE, b: GENERATION_TWO, c: '33333333333333ab' };
+const FOLLOWS = { a: undefined, b: [GENERATION_ONE], c: [GENERATION_TWO, GENERATION_ONE] };
 const at = (hour: number): string => `2026-11-22T${hour}:00:00.000Z`;
 /** Cluster a was recovered as b at 11:00. */
 const ab = sampleSuccession();
@@ -22,13 +24,13 @@ const ab = sampleSuccession();
 function catalogOf(backups: readonly string[], records: readonly Succession[], restored?: string): Promise<Catalog> {
   const store = memoryStore('disk');
   for (const [index, name] of backups.entries()) {
-    const clusterId = name[0] as keyof typeof LINEAGES;
+    const clusterId = name[0] as keyof typeof GENERATIONS;
     const follows = FOLLOWS[clusterId];
-    const identity = { clusterId, clusterIdAtEnd: clusterId, lineage: LINEAGES[clusterId], ...(follows && { follows }) };
+    const identity = { clusterId, clusterIdAtEnd: clusterId, lineage: GENERATIONS[clusterId], ...(follows && { follows }) };
     const content = { revision: String(100 + index), keyCount: 1, voters: clusterId === 'a' ? 3 : 1 };
     seedBackup([store], { time: at(Number(name.slice(1))), label: name, ...identity, ...content });
   }
-  const about = { lineage: IMPORTED_LINEAGE, time: at(11) };
+  const about = { lineage: IMPORTED_GENERATION, time: at(11) };
   for (const succession of records) seedAcceptance([store], { ...about, kind: 'succession', clusterId: succession.successor, succession });
   if (restored !== undefined) seedAcceptance([store], { ...about, kind: 'restore', clusterId: restored });
   return readCatalog([store], 'prod', { signal: new AbortController().signal });
@@ -46,7 +48,7 @@ describe('after a recovery', () => {
       'a10',
     ]);
     expect(catalog.backups.map(({ supersededBy, doubt }) => supersededBy ?? doubt)).toEqual([undefined, undefined, 'b', 'b']);
-    expect(catalog.generations.map(({ accepted }) => accepted)).toEqual([true, true]);
+    expect(catalog.generations.map(isAccepted)).toEqual([true, true]);
     expect(pinsOf(catalog)).toEqual(['a10']);
     expect(latestOf(await catalogOf(['a10', 'a13'], [ab]))).toBe('a10');
   });
@@ -55,7 +57,11 @@ describe('after a recovery', () => {
     const catalog = await catalogOf(['a10', 'b12', 'a13'], [ab]);
     const detect = (clusterId: string): unknown =>
       detectGeneration(catalog, { clusterId, revision: 900n, raftTerm: 900n, raftIndex: 900n });
-    expect(['a', 'b', 'f'].map(detect)).toMatchObject([{ lineage: LINEAGE_ONE }, { lineage: LINEAGE_TWO }, { kind: 'new' }]);
+    expect(['a', 'b', 'f'].map(detect)).toMatchObject([
+      { generationId: GENERATION_ONE },
+      { generationId: GENERATION_TWO },
+      { kind: 'new' },
+    ]);
     const own = (clusterId: string | undefined): unknown => backupsOfCluster(catalog, clusterId).map(({ manifest }) => manifest.label);
     expect(['a', 'b', undefined].map(own)).toEqual([['a10', 'a13'], ['b12'], ['a10', 'b12']]);
   });
@@ -63,7 +69,7 @@ describe('after a recovery', () => {
   test("the successor's backup is latest although its clock is behind", async () => {
     const catalog = await catalogOf(['a10', 'a15', 'a16', 'b12'], [ab]);
     expect(latestOf(catalog)).toBe('b12');
-    expect(currentGeneration(catalog.generations)).toMatchObject({ clusterId: 'b', accepted: true });
+    expect(currentGeneration(catalog.generations)).toMatchObject({ clusterId: 'b', state: 'active' });
   });
 
   test('a second recovery supersedes both earlier clusters', async () => {
@@ -79,7 +85,7 @@ describe('after a recovery', () => {
   ])('that was %s, the old cluster is the current one again', async (_, record) => {
     const catalog = await catalogOf(['a10', 'a12', 'b13'], [ab, record]);
     expect(latestOf(catalog)).toBe('a12');
-    expect(currentGeneration(catalog.generations)).toMatchObject({ clusterId: 'a', accepted: true });
+    expect(currentGeneration(catalog.generations)).toMatchObject({ clusterId: 'a', state: 'active' });
     expect(votersBeforeRestore(catalog, 'a')).toBeUndefined();
   });
 

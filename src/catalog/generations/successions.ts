@@ -1,15 +1,16 @@
 /**
  * After a recovery, the old cluster may run again beside its successor, and both write to the same stores. The
- * succession records show which backups belong to the history that counts. Pure.
+ * succession records show which backups belong to the history that counts.
  */
 import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
+import { factsOfKind } from './facts.ts';
 
-type Dated = Pick<Backup, 'id' | 'timeMs' | 'manifest'>;
+type Dated = Pick<Backup, 'id' | 'generationId' | 'timeMs' | 'manifest'>;
 
 /** Returns the merged records, oldest first. */
-export function successionsOf({ acceptances }: Pick<Catalog, 'acceptances'>): Succession[] {
-  return mergeSuccessions(acceptances.flatMap(({ succession }) => succession ?? []));
+export function successionsOf({ facts }: Pick<Catalog, 'facts'>): Succession[] {
+  return mergeSuccessions(factsOfKind(facts, 'succession').map(({ record }) => record));
 }
 
 /** Returns the IDs that the records name. */
@@ -18,7 +19,7 @@ export function clusterIdsIn(records: readonly Succession[]): ReadonlySet<string
 }
 
 /** Returns the ID of this cluster and those of its predecessors and successors. The set is empty if it has none. */
-export function relativesOf(catalog: Pick<Catalog, 'acceptances'>, clusterId: string): ReadonlySet<string> {
+export function relativesOf(catalog: Pick<Catalog, 'facts'>, clusterId: string): ReadonlySet<string> {
   return clusterIdsIn(successionsAround(successionsOf(catalog), clusterId));
 }
 
@@ -40,27 +41,7 @@ export function supersederOf(backup: Dated, records: readonly Succession[]): str
 }
 
 /** Returns the clusters of which an operator has yet to choose one. Nothing of them may be pruned. */
-export function contestedIdsOf(catalog: Pick<Catalog, 'acceptances'>): ReadonlySet<string> {
+export function contestedIdsOf(catalog: Pick<Catalog, 'facts'>): ReadonlySet<string> {
   const records = successionsOf(catalog);
   return clusterIdsIn(records.flatMap((each) => (winnerOf(each) === undefined ? successionsAround(records, each.successor) : [])));
-}
-
-/**
- * Returns the backups that count for the schedule and the backup age of a running cluster. A backup of its predecessor
- * or successor does not protect it, nor does one of its clone or original.
- * @param clusterId undefined if the running cluster is unknown
- */
-export function backupsOfCluster(
-  catalog: Pick<Catalog, 'backups' | 'acceptances' | 'generations' | 'running'>,
-  clusterId: string | undefined,
-): Backup[] {
-  const beside = catalog.generations.slice(0, -1).find(({ lineage }) => lineage === catalog.running?.lineage);
-  if (beside !== undefined) return catalog.backups.filter(({ manifest }) => manifest.lineage === beside.lineage);
-  const isRelated = clusterId !== undefined && relativesOf(catalog, clusterId).size > 0;
-  return catalog.backups.filter(
-    (backup) =>
-      !isImported(backup) &&
-      backup.clone !== true &&
-      (isRelated ? backup.manifest.clusterId === clusterId : backup.supersededBy === undefined),
-  );
 }

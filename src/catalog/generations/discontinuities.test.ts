@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { type MemoryStore, memoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { HistoryRelation } from '../../format/types.ts';
 import { readCatalog } from '../read.ts';
@@ -22,19 +22,19 @@ describe('a discontinuity', () => {
 
   test('is accepted with its backup or a later one', async () => {
     const { store, ids } = seeded();
-    expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], lineage: LINEAGE_ONE, accepted: false }]);
-    seedAcceptance([store], { lineage: LINEAGE_ONE, backup: ids[0]! });
+    expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], generationId: GENERATION_ONE, accepted: false }]);
+    seedAcceptance([store], { lineage: GENERATION_ONE, backup: ids[0]! });
     expect((await read(store)).discontinuities).toMatchObject([{ accepted: false }]);
-    seedAcceptance([store], { lineage: LINEAGE_ONE, backup: ids[2]! });
+    seedAcceptance([store], { lineage: GENERATION_ONE, backup: ids[2]! });
     expect((await read(store)).discontinuities).toMatchObject([{ accepted: true }]);
   });
 
   test('is accepted with a later generation, but not by a restore', async () => {
     const { store, ids } = seeded();
-    seedBackup([store], { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'b' });
-    seedAcceptance([store], { kind: 'restore', lineage: LINEAGE_ONE, clusterId: 'b', time: '2026-11-22T11:30:00.000Z' });
+    seedBackup([store], { time: '2026-11-22T12:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'b' });
+    seedAcceptance([store], { kind: 'restore', lineage: GENERATION_ONE, clusterId: 'b', time: '2026-11-22T11:30:00.000Z' });
     expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], accepted: false }]);
-    seedAcceptance([store], { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'b' });
+    seedAcceptance([store], { kind: 'accept', lineage: GENERATION_TWO, clusterId: 'b' });
     expect((await read(store)).discontinuities).toMatchObject([{ id: ids[1], accepted: true }]);
   });
 });
@@ -43,14 +43,14 @@ describe('two concurrent first backups', () => {
   const two = async (...records: readonly string[]): Promise<Catalog> => {
     const store = memoryStore('local');
     seedBackup([store], { time: '2026-11-22T09:00:00.000Z', history: history('first', '8.0:aaaa', '7.0:bbbb') });
-    seedBackup([store], { time: '2026-11-22T09:00:00.400Z', lineage: LINEAGE_TWO, history: history('first', ...records) });
+    seedBackup([store], { time: '2026-11-22T09:00:00.400Z', lineage: GENERATION_TWO, history: history('first', ...records) });
     return read(store);
   };
 
   test('form one generation if their records are equal', async () => {
     const { generations, backups } = await two('9.0:cccc', '8.0:aaaa');
-    expect(generations).toMatchObject([{ lineage: LINEAGE_ONE, accepted: true }]);
-    expect(backups.map(({ manifest }) => manifest.lineage)).toEqual([LINEAGE_ONE, LINEAGE_ONE]);
+    expect(generations).toMatchObject([{ id: GENERATION_ONE, state: 'active' }]);
+    expect(backups.map(({ generationId }) => generationId)).toEqual([GENERATION_ONE, GENERATION_ONE]);
   });
 
   test('form two generations if records differ, or none can be compared', async () => {

@@ -1,11 +1,13 @@
 /** Checks whether the running cluster continues the stored backups, without taking a new backup. */
-import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
+import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
+import { isAnnounced } from '../../catalog/generations/announcements.ts';
+import { generationFor } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { findLiveDifference } from '../../changes/recorder/live-records.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { foreignHistoryReason } from './generation.ts';
 
 export interface NewHistory {
   /** The cluster ID in hex. */
@@ -25,13 +27,13 @@ export async function detectNewHistory(
   { signal, now }: { readonly signal: AbortSignal; readonly now: Date },
 ): Promise<NewHistory | undefined> {
   const clusterId = hex(view.clusterId);
-  const reason = foreignHistoryReason(catalog, view, now.getTime());
+  const reason = foreignHistoryReason(catalog, observedClusterOf(view), now.getTime());
   if (reason !== undefined) return { clusterId, reason };
   const current = generationFor(catalog, clusterId);
-  const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === current?.lineage && suspect === undefined);
+  const newest = catalog.backups.findLast((backup) => backup.generationId === current?.id && backup.suspect === undefined);
   const [member] = chooseMembers(view, 'follower');
   if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;
   const revision = await findLiveDifference(access, member.status.endpoint, newest.manifest, signal);
-  if (revision === undefined || announcedRestore(catalog, clusterId) !== undefined) return undefined;
+  if (revision === undefined || isAnnounced(catalog, clusterId)) return undefined;
   return { clusterId, reason: `revision ${revision} is not the same as in backup ${newest.id}` };
 }

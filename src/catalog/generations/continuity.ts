@@ -1,0 +1,65 @@
+/**
+ * Decides from its ID and its counters whether a running cluster continues a generation. Equal IDs prove little, so a
+ * backup also compares the records of its snapshot: see refineAssignment in assignment.ts.
+ */
+import type { Backup, Catalog } from '../types.ts';
+import { isAnnounced } from './announcements.ts';
+import { generationFor } from './owner.ts';
+import type { Generation, ObservedCluster, ObservedMembers } from './types.ts';
+
+export type DetectedGeneration =
+  /** The cluster has no backup yet. */
+  | { readonly kind: 'first' }
+  /** `parent` is the newest backup of this generation. */
+  | { readonly kind: 'same'; readonly generationId: string; readonly parent: string }
+  /** `previous` is the ID of the generation that the cluster does not continue. */
+  | { readonly kind: 'new'; readonly reason: string; readonly previous: string };
+
+export function detectGeneration(
+  catalog: Pick<Catalog, 'backups' | 'generations' | 'facts' | 'owner'>,
+  observed: ObservedCluster,
+): DetectedGeneration {
+  const generation = generationFor(catalog, observed.clusterId);
+  if (generation === undefined) return { kind: 'first' };
+  const backups = catalog.backups.filter(({ generationId }) => generationId === generation.id);
+  const reason = newGenerationReason(observed, generation, backups);
+  if (reason !== undefined) return { kind: 'new', previous: generation.id, reason };
+  return { kind: 'same', generationId: generation.id, parent: backups.at(-1)!.id };
+}
+
+/** @returns undefined if the ID and the counters of the cluster are consistent with these backups */
+export function newGenerationReason(observed: ObservedCluster, generation: Generation, backups: readonly Backup[]): string | undefined {
+  if (observed.clusterId !== generation.clusterId)
+    return `the cluster ID is ${observed.clusterId}, but the last backups are from cluster ${generation.clusterId}`;
+  // The revision and raft state of a suspect backup may be as damaged as its data.
+  for (const { id, manifest } of backups.filter(({ suspect }) => suspect === undefined)) {
+    if (observed.revision < BigInt(manifest.revision))
+      return `history moved back: the cluster is at revision ${observed.revision}, but backup ${id} is at ${manifest.revision}`;
+    // After a restore with the same token and bumped revisions, only the raft term is lower.
+    if (observed.raftTerm < BigInt(manifest.raftTerm))
+      return `history moved back: the raft term is ${observed.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
+    // The raft term of a young cluster is always low, but a restore also resets the raft index.
+    if (manifest.history !== undefined && observed.raftIndex < BigInt(manifest.history.raftIndex))
+      return `history moved back: the raft index is ${observed.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
+  }
+  return undefined;
+}
+
+/** Without a quorum, members with the generation's cluster ID may be behind its backups only because they lag. */
+export function mayJustLag({ clusterId, hasQuorum }: ObservedMembers, generation: Generation | undefined): boolean {
+  return !hasQuorum && generation?.clusterId === clusterId;
+}
+
+/**
+ * Returns why the stored backups do not belong to the observed cluster. Returns undefined if they do, if there are
+ * none, or if a restore explains the difference.
+ * @param observedAtMs the time of the observation; backups that finished later can have newer data
+ */
+export function foreignHistoryReason(catalog: Catalog, observed: ObservedMembers, observedAtMs: number): string | undefined {
+  const generation = generationFor(catalog, observed.clusterId);
+  const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < observedAtMs);
+  const hasBackup = backups.some(({ generationId }) => generationId === generation?.id);
+  if (!hasBackup || mayJustLag(observed, generation) || isAnnounced(catalog, observed.clusterId)) return undefined;
+  const detected = detectGeneration({ ...catalog, backups }, observed);
+  return detected.kind === 'new' ? detected.reason : undefined;
+}

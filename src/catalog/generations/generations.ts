@@ -1,0 +1,82 @@
+/**
+ * Whose backup is it? Several clusters can write to one name in a store: after a restore, a recovery or a rollback, or
+ * because somebody has copied the configuration. The backups of one history form a *generation*, and the generation
+ * of the cluster that a process works for is the *owner* of its catalog. An owner's retention rules must not remove
+ * the backups of another cluster that may still be running.
+ *
+ * An example, which generations.test.ts replays. Production keeps its last 3 backups. Staging is restored from one of
+ * them, by mistake with production's name and store, and keeps only its last backup. Neither can reach the other.
+ *
+ *   time   event                          new fact     generation P   generation S   `latest`   removed
+ *   01:00  production takes p1                         active                        p1
+ *   02:00  production takes p2                         active                        p2
+ *   03:00  production takes p3                         active                        p3
+ *   03:30  staging is restored from p3    restore      active                        p3
+ *   04:00  staging takes s1                            active         active         s1         nothing (1)
+ *   05:00  production takes p4            clone        active         clone          p4         p1      (2)
+ *   06:00  staging takes s2                            active         clone          p4         s1      (3)
+ *   06:30  `prune` without endpoints                   active         clone          p4         nothing (4)
+ *   06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (5)
+ *
+ * (1) The restore has announced S, so S is accepted. But a restore may create a clone, so it does not end P. Staging's
+ *     rule would remove p1 and p2; they are foreign.
+ * (2) Production compares itself with both generations, and is identified as P. So S did not replace P, and this backup
+ *     records that S is a clone. Production's rule removes p1, and never s1.
+ * (3) Staging is identified as S, so its rule applies only to S.
+ * (4) Nothing shows whose rules these are. The owner is unknown, and every backup is foreign.
+ * (5) An operator decides that staging replaces production. P was seen running, so its backups stay foreign until it
+ *     has had none for 32 days, or is released.
+ *
+ * | question                                                | file                                             |
+ * |---------------------------------------------------------|--------------------------------------------------|
+ * | What do the stores record?                              | facts.ts                                         |
+ * | Which state does each generation have?                  | states.ts, with announcements.ts and clones.ts   |
+ * | Who is the owner?                                       | owner.ts, with identify.ts and continuity.ts     |
+ * | What must the owner's rules not remove?                 | foreign.ts, with forks.ts                        |
+ * | Which generation does a new backup get?                 | assignment.ts, after original.ts refuses a clone |
+ * | Which backups are marked within their generation?       | successions.ts, emptied.ts, discontinuities.ts   |
+ * | What do other commands learn, and what are users told?  | cluster-ids.ts, mismatch.ts                      |
+ *
+ * This directory is pure. src/changes/probe-owner.ts measures the running cluster for it, and src/retention applies the
+ * rules to the backups that are left.
+ */
+import { withImportTimes } from '../history/import-times.ts';
+import { withLaggingMarked } from '../history/lagging.ts';
+import { sortByDataAge } from '../history/order.ts';
+import type { Backup, Catalog } from '../types.ts';
+import { cloneIdsOf, withClonesMarked } from './clones.ts';
+import { discontinuitiesOf, withConcurrentStartsMerged } from './discontinuities.ts';
+import { withEmptiedMarked } from './emptied.ts';
+import { factsOfKind, type GenerationFact } from './facts.ts';
+import { confirmedIdsOf, generationsOf } from './states.ts';
+import { isAfterRecovery, successionsOf, supersederOf } from './successions.ts';
+
+type Listed = Omit<Backup, 'asOfMs'>;
+
+/** Orders the backups, marks those that are used only by their ID, and gives each generation its state. */
+export function sortIntoGenerations(
+  listed: readonly Listed[],
+  unsortedFacts: readonly GenerationFact[],
+): Pick<Catalog, 'backups' | 'generations' | 'discontinuities' | 'facts'> {
+  const facts = unsortedFacts.toSorted((a, b) => a.time.localeCompare(b.time));
+  const backups = withMarks(inOrder(listed, facts), facts);
+  const generations = generationsOf(backups, facts);
+  return { backups, generations, discontinuities: discontinuitiesOf(backups, generations, facts), facts };
+}
+
+function inOrder(listed: readonly Listed[], facts: readonly GenerationFact[]): Backup[] {
+  const records = successionsOf({ facts });
+  const wasEverClone = new Set([...cloneIdsOf(listed, facts), ...factsOfKind(facts, 'clone').map(({ generationId }) => generationId)]);
+  const ranBesideOther = (backup: Listed): boolean =>
+    wasEverClone.has(backup.generationId) || records.some((record) => isAfterRecovery(backup, record));
+  return sortByDataAge(withImportTimes(withConcurrentStartsMerged(listed)), ranBesideOther);
+}
+
+/** Each mark depends on those before it: a superseded backup, for example, makes no later one look emptied. */
+function withMarks(ordered: readonly Backup[], facts: readonly GenerationFact[]): Backup[] {
+  const records = successionsOf({ facts });
+  const withSuperseded = ordered.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
+  const withClones = withClonesMarked(withSuperseded, facts);
+  const withLagging = withLaggingMarked(withClones);
+  return withEmptiedMarked(withLagging, confirmedIdsOf(ordered, facts));
+}

@@ -1,0 +1,78 @@
+/** Refuses the backup of a clone. Before the stores can tell a clone, its original can, if that still responds. */
+import { refused } from '../../errors.ts';
+import type { Catalog } from '../types.ts';
+import { isRestore, pendingAnnouncementOf } from './announcements.ts';
+import type { HistoryRequest } from './assignment.ts';
+import { newGenerationReason } from './continuity.ts';
+import { CLONE_REMEDY, describeClone } from './mismatch.ts';
+import { generationFor } from './owner.ts';
+import { currentGeneration } from './states.ts';
+import type { ObservedCluster } from './types.ts';
+
+export interface ObservedMember extends ObservedCluster {
+  readonly endpoint: string;
+  readonly memberId: string;
+  readonly hasLeader: boolean;
+}
+
+/** The cluster that wants a backup. A query returns undefined if the member does not respond. */
+export interface Applicant {
+  readonly observed: ObservedCluster;
+  readonly members: readonly ObservedMember[];
+  /** Every address that the probe has tried. */
+  readonly endpoints: readonly string[];
+  readonly queryOwnMember: (endpoint: string) => Promise<ObservedMember | undefined>;
+  /** The address comes from a store, so it must get no password. */
+  readonly queryStranger: (endpoint: string) => Promise<ObservedMember | undefined>;
+}
+
+/**
+ * A schedule still backs up a cluster that only the stores call a clone, because its original may have stopped since.
+ * @throws WardenError `refused`
+ */
+export async function refuseClone(catalog: Catalog, applicant: Applicant, request: Pick<HistoryRequest, 'onNewGeneration'>): Promise<void> {
+  const hint = `${CLONE_REMEDY} \`etcd-warden backup --accept-cluster\``;
+  const generation = generationFor(catalog, applicant.observed.clusterId);
+  if (generation?.state === 'clone' && request.onNewGeneration === 'refuse') throw refused(describeClone(catalog), hint);
+  if (generation !== currentGeneration(catalog.generations)) return;
+
+  const original = await findRunningOriginal(catalog, applicant);
+  if (original === undefined) return;
+  throw refused(`this cluster is a clone: the cluster that is backed up as ${catalog.cluster} is still running at ${original}`, hint);
+}
+
+/**
+ * After a restore or a restart, queries the member that sent the last backup.
+ * @returns its address, if a separate cluster still continues the backups there
+ */
+async function findRunningOriginal(catalog: Catalog, applicant: Applicant): Promise<string | undefined> {
+  const { observed, members, endpoints } = applicant;
+  const current = currentGeneration(catalog.generations);
+  if (current?.state !== 'active') return undefined;
+  const last = catalog.backups.findLast(({ generationId, suspect }) => generationId === current.id && suspect === undefined);
+  const sender = last?.manifest.member;
+  if (last === undefined || sender === undefined || endpoints.includes(sender.endpoint)) return undefined;
+
+  // The twin is the member of this cluster that has the IDs of the sender.
+  const twin = members.find(({ clusterId, memberId }) => clusterId === current.clusterId && memberId === sender.id);
+  const hasRestarted = twin !== undefined && observed.raftTerm !== BigInt(last.manifest.raftTerm);
+  const announcement = pendingAnnouncementOf(catalog, observed.clusterId);
+  const mayBeCopy = announcement === undefined ? hasRestarted : isRestore(announcement);
+  if (!mayBeCopy) return undefined;
+
+  const other = await applicant.queryStranger(sender.endpoint);
+  if (other === undefined || !other.hasLeader) return undefined;
+  const continuesBackups = newGenerationReason(other, current, [last]) === undefined;
+  if (!continuesBackups) return undefined;
+  if (observed.clusterId !== current.clusterId) return sender.endpoint;
+  return twin !== undefined && (await areTwoProcesses(twin, other, applicant)) ? sender.endpoint : undefined;
+}
+
+/** One member can have two addresses. Its counters then lie between those of an earlier and a later query. */
+async function areTwoProcesses(twin: ObservedMember, other: ObservedMember, { queryOwnMember }: Applicant): Promise<boolean> {
+  if (twin.memberId !== other.memberId) return false;
+  const later = await queryOwnMember(twin.endpoint);
+  if (later === undefined) return false;
+  const counters = ['raftTerm', 'raftIndex', 'revision'] as const;
+  return counters.some((name) => other[name] < twin[name] || other[name] > later[name]);
+}

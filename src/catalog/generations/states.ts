@@ -1,0 +1,126 @@
+/** Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. */
+import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
+import { type Succession, supersededBy } from '../../format/succession.ts';
+import { isCertainlyBefore } from '../history/order.ts';
+import { type Backup, type Catalog, isImported } from '../types.ts';
+import { announcedStartOf, announcementsIn, firstBackupsOf, isRestore } from './announcements.ts';
+import { cloneIdsOf, withPromotedLast } from './clones.ts';
+import { factsOfKind, type GenerationFact } from './facts.ts';
+import { successionsOf } from './successions.ts';
+import type { Generation, GenerationState } from './types.ts';
+
+/** In this file, the first backup of a generation stands for it. */
+type First = Pick<Backup, 'id' | 'generationId' | 'timeMs' | 'manifest' | 'doubt'>;
+
+/**
+ * @param backups oldest first
+ * @param facts oldest first
+ */
+export function generationsOf(backups: readonly First[], facts: readonly GenerationFact[]): Generation[] {
+  const records = successionsOf({ facts });
+  const releasedIds = new Set(factsOfKind(facts, 'release').map(({ generationId }) => generationId));
+  const confirmedIds = confirmedIdsOf(backups, facts);
+  const firsts = firstBackupsOf(backups);
+  const started = ownStartsOf(backups, facts);
+  const own = withWinnerLast(started, records);
+
+  // Confirming a generation accepts all that started before it.
+  const lastConfirmed = started.findLastIndex(({ generationId }) => confirmedIds.has(generationId));
+  // It also ends them, unless a restore has confirmed it: that may have created a clone.
+  const decisions = facts.filter((fact) => !isRestore(fact));
+  const decidedIds = confirmedIdsOf(backups, decisions);
+  const lastDecided = own.findLastIndex(({ generationId }) => decidedIds.has(generationId));
+
+  function stateOf(first: First): GenerationState {
+    if (isImported(first)) return 'imported';
+    if (!own.includes(first)) return 'clone';
+    const isSuperseded = supersededBy(records, first.manifest.clusterId) !== undefined;
+    if (started.indexOf(first) > lastConfirmed && !isSuperseded) return 'unaccepted';
+    if (first === own.at(-1)) return 'active';
+
+    const isReplaced = isSuperseded || own.indexOf(first) < lastDecided;
+    const wasSkipped = !confirmedIds.has(first.generationId);
+    return isReplaced || wasSkipped || releasedIds.has(first.generationId) ? 'ended' : 'active';
+  }
+
+  const imported = firsts.filter(isImported);
+  const clones = firsts.filter((first) => stateOf(first) === 'clone');
+  return [...imported, ...clones, ...own].map((first) => ({
+    id: first.generationId,
+    clusterId: first.manifest.clusterId,
+    firstId: first.id,
+    state: stateOf(first),
+    isReleased: releasedIds.has(first.generationId),
+    isOrderKnown: !own.includes(first) || precedesLaterOnes(first, own, backups),
+  }));
+}
+
+/** Returns the cluster's first generation, and those that an operator, a restore or a recovery has named. */
+export function confirmedIdsOf(backups: readonly First[], facts: readonly GenerationFact[]): ReadonlySet<string> {
+  const firsts = firstBackupsOf(backups).filter((backup) => !isImported(backup));
+  const [oldest] = ownStartsOf(backups, facts);
+  // No clock decides here, because the ID of a successor is never reused.
+  const successors = successionsOf({ facts }).map(({ successor }) => firsts.find(({ manifest }) => manifest.clusterId === successor));
+  const announced = announcementsIn(facts).map((announcement) => announcedStartOf(announcement, firsts));
+  const named = [oldest, ...successors, ...announced, ...factsOfKind(facts, 'acceptance')];
+  return new Set(named.flatMap((each) => each?.generationId ?? []));
+}
+
+/** Returns the generations that are neither imported nor clones, oldest first. */
+function ownStartsOf(backups: readonly First[], facts: readonly GenerationFact[]): First[] {
+  const cloneIds = cloneIdsOf(backups, facts);
+  const firsts = firstBackupsOf(backups).filter((first) => !isImported(first) && !cloneIds.has(first.generationId));
+  return withPromotedLast(firsts, facts);
+}
+
+/** The generation of a superseded cluster is not the current one, even if it started last. */
+function withWinnerLast(started: readonly First[], records: readonly Succession[]): readonly First[] {
+  const winnerOver = (first: First | undefined): string | undefined => first && supersededBy(records, first.manifest.clusterId);
+  const winnerId = winnerOver(started.at(-1));
+  const hasWinnerBackup = started.some(({ manifest }) => manifest.clusterId === winnerId);
+  const current = started.findLast((first) => winnerOver(first) === undefined);
+  if (current === undefined || !hasWinnerBackup) return started;
+  return [...started.filter((first) => first !== current), current];
+}
+
+function precedesLaterOnes(first: First, own: readonly First[], backups: readonly First[]): boolean {
+  const later = own.slice(own.indexOf(first) + 1);
+  return later.every(({ generationId }) => isCertainlyBefore(backups, first.generationId, generationId));
+}
+
+export function isAccepted({ state }: Pick<Generation, 'state'>): boolean {
+  return state !== 'clone' && state !== 'unaccepted';
+}
+
+export function isClone({ state }: Pick<Generation, 'state'>): boolean {
+  return state === 'clone';
+}
+
+/** Returns the newest generation of the cluster's own backups. It is `active` or `unaccepted`. */
+export function currentGeneration(generations: readonly Generation[]): Generation | undefined {
+  const last = generations.at(-1);
+  return last?.state === 'imported' ? undefined : last;
+}
+
+/** Returns the generations before the current one whose cluster may still be running, oldest first. */
+export function earlierActiveGenerations(generations: readonly Generation[]): Generation[] {
+  return generations.slice(0, -1).filter(({ state }) => state === 'active');
+}
+
+/** Returns the generations that turn out to be clones if this one takes another backup. */
+export function generationsOutlivedBy({ generations }: Pick<Catalog, 'generations'>, generationId: string): Generation[] {
+  const earlier = earlierActiveGenerations(generations).find(({ id }) => id === generationId);
+  return earlier === undefined ? [] : generations.slice(generations.indexOf(earlier) + 1);
+}
+
+/** Returns the generations that precede this one, newest first, as manifests record them. */
+export function earlierGenerationIds({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, generationId: string): string[] {
+  const own = backups.filter((backup) => backup.generationId === generationId);
+  // All existing generations precede one that starts now. Afterwards, only its manifests record which those were.
+  const isNew = own.length === 0;
+  const existing = isNew ? generations.filter((each) => !isClone(each)).map(({ id }) => id) : [];
+  const recorded = (isNew ? backups : own).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
+  const ids = [...new Set([...existing.toReversed(), ...recorded])];
+  return ids.filter((id) => id !== generationId && id !== IMPORTED_GENERATION).slice(0, MAX_EARLIER_GENERATIONS);
+}

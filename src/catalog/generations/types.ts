@@ -1,0 +1,66 @@
+import type { Manifest } from '../../format/types.ts';
+
+/** Each generation has exactly one state. Those that are neither `clone` nor `unaccepted` are *accepted*. */
+export type GenerationState =
+  /** It holds all snapshots of other tools, whose history is unknown. */
+  | 'imported'
+  /** An earlier generation took a backup after this one had started, so this one did not replace it. */
+  | 'clone'
+  /** It does not continue the generation before it, and no operator, restore or recovery has explained why. */
+  | 'unaccepted'
+  /** It is the right cluster, and nothing has ended it. It may be running, even if a later generation has started. */
+  | 'active'
+  /** It is the past of a later generation: an operator or a recovery has replaced it, or an operator has released it. */
+  | 'ended';
+
+/** The backups of one history. A catalog lists the imported generation first, then the clones, then the others, oldest first. */
+export interface Generation {
+  readonly id: string;
+  readonly clusterId: string;
+  /** The ID of its oldest backup. */
+  readonly firstId: string;
+  readonly state: GenerationState;
+  /** An operator has given up its last backup. Like the hold of a backup, this is possible in every state. */
+  readonly isReleased: boolean;
+  /** False if a later generation may actually be older: the timestamps are uncertain, and no manifest records the order. */
+  readonly isOrderKnown: boolean;
+}
+
+/** The cluster that a process works for, and whose retention rules it has. */
+export type Owner =
+  /** Nothing was measured, so it is taken to be the cluster of the current generation. That is the usual case. */
+  | { readonly kind: 'assumed' }
+  /** The cluster at the endpoints continues this generation, or starts it with the backup in progress. */
+  | { readonly kind: 'identified'; readonly generationId: string }
+  /** Several clusters use the name, and the endpoints lead to none that has a generation. Its rules remove nothing. */
+  | { readonly kind: 'unknown' };
+
+/** See discontinuities.ts. */
+export interface Discontinuity {
+  readonly id: string;
+  readonly generationId: string;
+  readonly asOfMs: number;
+  /** An operator has accepted this backup, or a later generation. */
+  readonly accepted: boolean;
+}
+
+/** The ID and the counters of a running cluster. Within one history, the counters never decrease. */
+export interface ObservedCluster {
+  readonly clusterId: string;
+  readonly revision: bigint;
+  readonly raftTerm: bigint;
+  readonly raftIndex: bigint;
+}
+
+/** The highest counters of all members that respond. Without a quorum, all of them may be lagging. */
+export interface ObservedMembers extends ObservedCluster {
+  readonly hasQuorum: boolean;
+}
+
+/** A cluster with a quorum. A lone member of an old cluster does not show that it is in use. */
+export interface LiveCluster extends ObservedCluster {
+  /** The member whose records are compared. */
+  readonly endpoint: string;
+  /** Compares the records that the manifest has sampled. Those that etcd has compacted count as consistent. */
+  readonly compareRecords: (manifest: Manifest) => Promise<'consistent' | 'differs' | 'failed'>;
+}

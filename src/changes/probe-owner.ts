@@ -1,0 +1,105 @@
+/**
+ * Measures the cluster at the configured endpoints, so that src/catalog/generations can decide who owns a catalog. It is
+ * in this directory because it compares records with a watch, as the recorder does.
+ */
+import { identifyOwner } from '../catalog/generations/identify.ts';
+import { isOwnerInDoubt, unidentifiedOwnerOf } from '../catalog/generations/owner.ts';
+import { currentGeneration, isAccepted } from '../catalog/generations/states.ts';
+import type { LiveCluster, ObservedCluster } from '../catalog/generations/types.ts';
+import { settingsOf } from '../catalog/signing/settings.ts';
+import type { Catalog } from '../catalog/types.ts';
+import type { JobContext } from '../context.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { chooseMembers } from '../etcd/cluster/snapshot-candidates.ts';
+import { hex } from '../etcd/ids.ts';
+import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
+import { withTimeout } from '../util/timeouts.ts';
+import { observedClusterOf } from './observed-cluster.ts';
+
+const PROBE_TIMEOUT_MS = 10_000;
+const COMPARISON_TIMEOUT_MS = 15_000;
+
+type ProbeContext = Pick<JobContext, 'config' | 'logger' | 'signal'>;
+
+export interface ProbedCluster {
+  readonly view: ClusterView;
+  readonly access: ClusterAccess;
+}
+
+/** A cluster with a quorum, and the member whose records are compared. */
+export interface RunningCluster extends ObservedCluster {
+  readonly access: ClusterAccess;
+  readonly endpoint: string;
+}
+
+/** Identifies the owner with a probe that the caller already has. */
+export async function measureOwner(catalog: Catalog, probed: ProbedCluster | undefined, signal: AbortSignal): Promise<Catalog> {
+  if (probed === undefined || catalog.generations.length < 2) return catalog;
+  const cluster = runningClusterOf(probed);
+  if (cluster === undefined) return catalog;
+  // If the endpoints also lead to the current cluster, that has replaced this one on its own hosts.
+  const currentId = currentGeneration(catalog.generations)?.clusterId;
+  const isReplaced = cluster.clusterId !== currentId && probed.view.strays.some(({ clusterId }) => hex(clusterId) === currentId);
+  return isReplaced ? catalog : identifyOwner(catalog, liveClusterOf(cluster, signal));
+}
+
+/** For work that usually needs no etcd. It probes the cluster only if the stores have a generation that is not accepted. */
+export async function probeOwner(catalog: Catalog, context: ProbeContext): Promise<Catalog> {
+  if (catalog.generations.every(isAccepted)) return catalog;
+  return measureOwner(catalog, await probeConfigured(catalog, context), context.signal);
+}
+
+/** For work that removes backups. Only here can the owner become `unknown`. */
+export async function probeOwnerOfRules(catalog: Catalog, context: ProbeContext): Promise<Catalog> {
+  if (!isOwnerInDoubt(catalog)) return catalog;
+  const probed = await probeConfigured(catalog, context);
+  const measured = await measureOwner(catalog, probed, context.signal);
+  if (measured.owner.kind === 'identified') return measured;
+  return { ...catalog, owner: unidentifiedOwnerOf(catalog, probed && hex(probed.view.clusterId)) };
+}
+
+/** @returns undefined without a quorum */
+export function runningClusterOf({ view, access }: ProbedCluster): RunningCluster | undefined {
+  const [member] = view.quorum ? chooseMembers(view, 'follower') : [];
+  return member && { ...observedClusterOf(view), access, endpoint: member.status.endpoint };
+}
+
+export function liveClusterOf(
+  { clusterId, revision, raftTerm, raftIndex, access, endpoint }: RunningCluster,
+  signal: AbortSignal,
+): LiveCluster {
+  return {
+    clusterId,
+    revision,
+    raftTerm,
+    raftIndex,
+    endpoint,
+    async compareRecords(manifest) {
+      const { findLiveDifference } = await import('./recorder/live-records.ts');
+      try {
+        const difference = await withTimeout(COMPARISON_TIMEOUT_MS, signal, (limited) =>
+          findLiveDifference(access, endpoint, manifest, limited),
+        );
+        return difference === undefined ? 'consistent' : 'differs';
+      } catch {
+        signal.throwIfAborted();
+        return 'failed';
+      }
+    },
+  };
+}
+
+/** @returns undefined if the cluster is only watched, or does not respond */
+async function probeConfigured({ cluster }: Catalog, { config, logger, signal }: ProbeContext): Promise<ProbedCluster | undefined> {
+  const settings = settingsOf(config, cluster);
+  if (settings === undefined || !Object.hasOwn(config.clusters, settings.name)) return undefined;
+  const { probeCluster } = await import('../etcd/cluster/probe.ts');
+  try {
+    const access = accessOf(settings);
+    const view = await withTimeout(PROBE_TIMEOUT_MS, signal, (limited) => probeCluster(access, { signal: limited, logger }));
+    return { view, access };
+  } catch {
+    signal.throwIfAborted();
+    return undefined;
+  }
+}
