@@ -29,9 +29,9 @@ import { temporaryName } from '../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { verifyHint } from '../catalog/verify-hint.ts';
-import { confirmStored } from './take/confirm.ts';
+import { confirmStored } from './take/stores/confirm.ts';
 import { storedFields } from './take/manifest.ts';
-import { prepareSpoolDirectory } from './take/spool-directory.ts';
+import { prepareSpoolDirectory } from './take/stores/spool-directory.ts';
 
 export interface IndexLine {
   readonly id: string;

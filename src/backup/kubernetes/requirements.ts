@@ -24,7 +24,7 @@ import { visitLiveKeys } from '../../mvcc/integrity-scan/visit-live-keys.ts';
 import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { findApiServerFile } from '../../platform/encryption-config.ts';
 import { release } from '../../store/release-buffer.ts';
-import type { AttemptResult } from '../take/attempt.ts';
+import type { AttemptResult } from '../take/snapshot/attempt.ts';
 import { FilesReader } from '../files/read.ts';
 import type { ControlPlaneFiles } from './control-plane.ts';
 

@@ -10,7 +10,7 @@ import { backupLockPurpose } from '../../format/released-texts.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { Destinations } from './destinations.ts';
+import { Destinations } from './stores/destinations.ts';
 import type { HistoryRequest, GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';

@@ -3,8 +3,8 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import type { AttemptResult } from './attempt.ts';
-import type { StoreResult } from './uploads.ts';
+import type { AttemptResult } from './snapshot/attempt.ts';
+import type { StoreResult } from './stores/uploads.ts';
 import type { BackupRun } from './backup-run.ts';
 
 /** Enough to sort and upload the key index of a few million records. */

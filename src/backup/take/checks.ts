@@ -12,15 +12,15 @@ import { findSharedDeviceWarning } from '../../platform/shared-device.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { reviewKeptKeys } from '../inventory/kept-keys.ts';
 import { newerReleaseWarning } from '../inventory/limits.ts';
-import { HistoryCheck } from './history-check.ts';
+import { HistoryCheck } from './snapshot/history-check.ts';
 import type { CheckedSnapshot } from './manifest.ts';
-import type { StreamedSnapshot } from './member-snapshot.ts';
-import { BackupProof, type BackupVerdict } from './proof.ts';
-import { type SideChoice, withUnseenDivergence } from './side-choice.ts';
-import { findV2Data } from './v2-data.ts';
+import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
+import { BackupProof, type BackupVerdict } from './snapshot/proof.ts';
+import { type SideChoice, withUnseenDivergence } from './snapshot/side-choice.ts';
+import { findV2Data } from './snapshot/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
-import { hasClientRecords } from './client-records.ts';
+import { hasClientRecords } from './snapshot/client-records.ts';
 
 export interface RunningChecks {
   /** Compares the snapshot with earlier backups and the change log. */

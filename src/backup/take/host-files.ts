@@ -2,7 +2,7 @@
 import type { Manifest } from '../../format/types.ts';
 import type { BackupFiles } from '../files/files.ts';
 import type { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
-import type { AttemptResult } from './attempt.ts';
+import type { AttemptResult } from './snapshot/attempt.ts';
 import type { SnapshotRun } from './backup-run.ts';
 
 /** @returns undefined without `backup.files`. The caller must close the result. */

@@ -5,7 +5,7 @@ import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { trustOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { SLOW_STORE_GRACE_MS } from './destinations.ts';
+import { SLOW_STORE_GRACE_MS } from './stores/destinations.ts';
 import { learnSuccessions, runningRelatives, supersededWarning } from './succession.ts';
 import type { BackupRun, SnapshotRun } from './backup-run.ts';
 import type { PublishedBackup, UnpublishedBackup } from './publish-backup.ts';

@@ -8,9 +8,9 @@ import { succeeds } from '../../util/waiting.ts';
 import type { FreeSpaceRequest } from '../cleanup/free-space.ts';
 import { blameTemporaryFiles, removeIdleLeftovers } from '../cleanup/leftovers.ts';
 import { readShortage } from '../cleanup/reserve.ts';
-import { checkSpool, neededBytes } from './spool-directory.ts';
+import { checkSpool, neededBytes } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
-import { type BackupSize, describeCrossing, forecastShortage } from './space-forecast.ts';
+import { type BackupSize, describeCrossing, forecastShortage } from './stores/space-forecast.ts';
 
 export class StoreSpace {
   readonly #run: SnapshotRun;

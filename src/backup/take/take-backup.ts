@@ -10,7 +10,7 @@ import { newId } from '../../format/ids.ts';
 import type { Store } from '../../store/types.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { skippedResult } from './manifest.ts';
-import type { StreamedSnapshot } from './member-snapshot.ts';
+import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
 import { isSlotServed, reuseConcurrentBackup } from './already-taken.ts';
 import { type BackupHooks, type BackupRequest, type BackupRun, openRun, type SnapshotRun, type TakenBackup } from './backup-run.ts';
 import { buildKeyIndex } from './build-index.ts';

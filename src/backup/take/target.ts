@@ -3,12 +3,12 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { READABLE } from '../../store/local/network-share.ts';
-import type { SnapshotTarget } from './member-snapshot.ts';
-import { checkSpool, neededBytes, prepareSpoolDirectory } from './spool-directory.ts';
+import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
+import { checkSpool, neededBytes, prepareSpoolDirectory } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { wantsKeyIndex } from './build-index.ts';
 import type { StoreSpace } from './space.ts';
-import { findThrottledStores } from './upload-forecast.ts';
+import { findThrottledStores } from './stores/upload-forecast.ts';
 
 /** @throws WardenError if no store can accept the largest database of the candidates, or the spool cannot */
 export async function prepareTarget(

@@ -12,7 +12,7 @@ import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { verifySegment } from '../../verify/verify-segment.ts';
-import { prepareSpoolDirectory } from '../take/spool-directory.ts';
+import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
 
 export interface SegmentCopyRequest {
   readonly catalog: Catalog;

@@ -34,14 +34,14 @@ import { temporaryName } from '../../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../../store/types.ts';
 import { readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
-import type { EncodedSnapshot } from '../take/attempt.ts';
-import { Destinations } from '../take/destinations.ts';
+import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
+import { Destinations } from '../take/stores/destinations.ts';
 import { findRecipientsOfFile } from './import-recipients.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
-import { publishEach } from '../take/publish.ts';
-import { checkSpool, neededBytes, prepareSpoolDirectory } from '../take/spool-directory.ts';
-import { upload, type StoreResult } from '../take/uploads.ts';
+import { publishEach } from '../take/stores/publish.ts';
+import { checkSpool, neededBytes, prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
+import { upload, type StoreResult } from '../take/stores/uploads.ts';
 
 export interface ImportRequest {
   readonly cluster: string;

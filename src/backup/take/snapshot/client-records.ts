@@ -1,7 +1,7 @@
-import type { Bolt } from '../../boltdb/bolt.ts';
-import { ownKeys } from '../../etcd/kv/own-keys.ts';
-import { keyOf } from '../../mvcc/key-value.ts';
-import { isRevision } from '../../mvcc/revision.ts';
+import type { Bolt } from '../../../boltdb/bolt.ts';
+import { ownKeys } from '../../../etcd/kv/own-keys.ts';
+import { keyOf } from '../../../mvcc/key-value.ts';
+import { isRevision } from '../../../mvcc/revision.ts';
 
 /** Whether a client has written to this database. The key count cannot show that, because it includes etcd-warden's own keys. */
 export async function hasClientRecords(db: Bolt, keyPrefix: string, signal: AbortSignal): Promise<boolean> {

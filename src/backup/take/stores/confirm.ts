@@ -1,9 +1,9 @@
 /** Checks that a store holds what was uploaded. If the store has no checksum, the object is read back. */
-import { hashStored } from '../../archive/decode.ts';
-import { WardenError } from '../../errors.ts';
-import type { Manifest } from '../../format/types.ts';
-import type { Store, StoredObject } from '../../store/types.ts';
-import type { ProgressEvent } from '../../context.ts';
+import { hashStored } from '../../../archive/decode.ts';
+import { WardenError } from '../../../errors.ts';
+import type { Manifest } from '../../../format/types.ts';
+import type { Store, StoredObject } from '../../../store/types.ts';
+import type { ProgressEvent } from '../../../context.ts';
 
 /** @throws WardenError `verification-failed`, or the error of reading the object */
 export async function confirmStored(

@@ -3,21 +3,21 @@
  * becomes visible in a store only after the snapshot has passed the history check and the integrity scan.
  */
 import { join } from 'node:path';
-import { writeSnapshotStream, TRAILER_LENGTH, type ReceivedSnapshot } from '../../archive/snapshot-receiver.ts';
-import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
-import { createArchiveWriter, type ArchiveSummary, type ArchiveWriter } from '../../archive/archive-writer.ts';
-import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
-import type { RandomAccess } from '../../boltdb/random-access.ts';
-import type { ProgressEvent } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
-import type { MemberClient } from '../../etcd/client/member-client.ts';
-import type { CollectedRecords } from '../../inspect/index/collect.ts';
-import { readHead, type Head } from '../../mvcc/head.ts';
-import type { Store } from '../../store/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import type { KeyEstimate } from '../../verify/proof/history.ts';
+import { writeSnapshotStream, TRAILER_LENGTH, type ReceivedSnapshot } from '../../../archive/snapshot-receiver.ts';
+import { openFinishedSpool, type OpenArchive } from '../../../archive/open.ts';
+import { createArchiveWriter, type ArchiveSummary, type ArchiveWriter } from '../../../archive/archive-writer.ts';
+import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
+import type { RandomAccess } from '../../../boltdb/random-access.ts';
+import type { ProgressEvent } from '../../../context.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import type { MemberClient } from '../../../etcd/client/member-client.ts';
+import type { CollectedRecords } from '../../../inspect/index/collect.ts';
+import { readHead, type Head } from '../../../mvcc/head.ts';
+import type { Store } from '../../../store/types.ts';
+import type { Logger } from '../../../telemetry/logger.ts';
+import type { KeyEstimate } from '../../../verify/proof/history.ts';
 import { isSnapshotError, type ScanOptions, type ScanOutcome, SnapshotScan, withoutHashData } from './snapshot-scan.ts';
-import { PROGRESS_INTERVAL_MS, SpoolUploads, type UploadResult } from './uploads.ts';
+import { PROGRESS_INTERVAL_MS, SpoolUploads, type UploadResult } from '../stores/uploads.ts';
 
 export interface ReceiveOptions extends ScanOptions {
   readonly client: MemberClient;

@@ -1,5 +1,5 @@
 /** Predicts which uploads the deadline of a backup would cancel. */
-import type { SnapshotRun } from './backup-run.ts';
+import type { SnapshotRun } from '../backup-run.ts';
 import { MIN_GRACE_PERIOD_MS } from './publish.ts';
 
 /**

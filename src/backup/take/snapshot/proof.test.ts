@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../telemetry/logger.ts';
-import type { Head } from '../../mvcc/head.ts';
-import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { silentLogger } from '../../../telemetry/logger.ts';
+import type { Head } from '../../../mvcc/head.ts';
+import type { IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 import { BackupProof, type BackupVerdict, type ProofContext } from './proof.ts';
 
 const head: Head = {

@@ -1,11 +1,11 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { Catalog } from '../../catalog/types.ts';
-import { WardenError } from '../../errors.ts';
-import { silentLogger } from '../../telemetry/logger.ts';
-import { sampleManifest } from '../../../test/support/backups/manifests.ts';
-import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
-import type { Store } from '../../store/types.ts';
-import type { ProgressEvent } from '../../context.ts';
+import type { Catalog } from '../../../catalog/types.ts';
+import { WardenError } from '../../../errors.ts';
+import { silentLogger } from '../../../telemetry/logger.ts';
+import { sampleManifest } from '../../../../test/support/backups/manifests.ts';
+import { memoryStore, type MemoryStore } from '../../../../test/support/stores/memory-store.ts';
+import type { Store } from '../../../store/types.ts';
+import type { ProgressEvent } from '../../../context.ts';
 import type { UploadResult } from './uploads.ts';
 import { Destinations } from './destinations.ts';
 import { publishEach, type PublishOptions } from './publish.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Backup } from '../../catalog/types.ts';
+import type { Backup } from '../../../catalog/types.ts';
 import { type LagInput, lagWarning } from './lag.ts';
 
 const status = { memberId: 2n, name: 'm2', leader: 1n, raftIndex: 900n, raftAppliedIndex: 900n };

@@ -1,8 +1,8 @@
 /** Uploads a spool to the stores while it grows. */
-import type { ProgressEvent } from '../../context.ts';
-import { asError, errorDetails, type ErrorDetails } from '../../errors.ts';
-import type { GrowingFile, Store, StoredObject, UploadOptions } from '../../store/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import type { ProgressEvent } from '../../../context.ts';
+import { asError, errorDetails, type ErrorDetails } from '../../../errors.ts';
+import type { GrowingFile, Store, StoredObject, UploadOptions } from '../../../store/types.ts';
+import type { Logger } from '../../../telemetry/logger.ts';
 
 export const PROGRESS_INTERVAL_MS = 100;
 

@@ -1,11 +1,11 @@
 /** Receives a snapshot from a member, and records the member's status before and after the stream. */
-import type { JobContext } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
-import { MemberClient } from '../../etcd/client/member-client.ts';
-import type { Candidate, ClusterAccess } from '../../etcd/types.ts';
-import type { RevisionMark } from '../../format/types.ts';
-import { temporaryName } from '../../store/temporary-files.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import type { JobContext } from '../../../context.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import { MemberClient } from '../../../etcd/client/member-client.ts';
+import type { Candidate, ClusterAccess } from '../../../etcd/types.ts';
+import type { RevisionMark } from '../../../format/types.ts';
+import { temporaryName } from '../../../store/temporary-files.ts';
+import { LOG_MESSAGES } from '../../../telemetry/log-messages.ts';
 import { receiveSnapshot, type AttemptResult, type SpooledSnapshot, type ReceiveOptions } from './attempt.ts';
 
 /** What the member reports after its stream has ended. */

@@ -1,15 +1,15 @@
 /** Compares the records of a snapshot with those of the last backups. */
-import type { Bolt, Bucket } from '../../boltdb/bolt.ts';
-import { compareFingerprints, type Comparison, saltOf, takeFingerprints } from '../../catalog/history/fingerprints.ts';
-import type { Backup, Catalog } from '../../catalog/types.ts';
-import type { LastRecorded } from '../../changes/last-recorded.ts';
-import { WardenError } from '../../errors.ts';
-import type { Candidate, ClusterView } from '../../etcd/types.ts';
-import type { RandomBytes } from '../../format/ids.ts';
-import type { Manifest } from '../../format/types.ts';
-import type { Head } from '../../mvcc/head.ts';
-import { refineAssignment, type GenerationAssignment, type HistoryRequest } from '../../catalog/generations/assignment.ts';
-import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import type { Bolt, Bucket } from '../../../boltdb/bolt.ts';
+import { compareFingerprints, type Comparison, saltOf, takeFingerprints } from '../../../catalog/history/fingerprints.ts';
+import type { Backup, Catalog } from '../../../catalog/types.ts';
+import type { LastRecorded } from '../../../changes/last-recorded.ts';
+import { WardenError } from '../../../errors.ts';
+import type { Candidate, ClusterView } from '../../../etcd/types.ts';
+import type { RandomBytes } from '../../../format/ids.ts';
+import type { Manifest } from '../../../format/types.ts';
+import type { Head } from '../../../mvcc/head.ts';
+import { refineAssignment, type GenerationAssignment, type HistoryRequest } from '../../../catalog/generations/assignment.ts';
+import { observedClusterOf } from '../../../changes/observed-cluster.ts';
 
 /** If no record of the newest backup is left, earlier ones are compared. */
 const MAX_COMPARED_BACKUPS = 8;

@@ -1,8 +1,8 @@
 /** A snapshot contains only the v3 data. Up to etcd 3.5, clients such as older Patroni and flannel can use the v2 store instead. */
-import { probeV2Api } from '../../etcd/client/v2-api.ts';
-import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
-import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { count } from '../../util/plural.ts';
+import { probeV2Api } from '../../../etcd/client/v2-api.ts';
+import { statusesOf } from '../../../etcd/cluster/cluster-view.ts';
+import type { ClusterAccess, ClusterView } from '../../../etcd/types.ts';
+import { count } from '../../../util/plural.ts';
 
 /**
  * Queries all members, because each has its own `--enable-v2` flag. Never rejects.

@@ -1,14 +1,14 @@
 /** Predicts whether the backups that a directory store is going to keep fit on its disk. */
-import { usualGapMs } from '../../catalog/backup-interval.ts';
-import { meanGapMs } from '../../config/formats/cron.ts';
-import { keptCountOf } from '../../retention/forecast.ts';
-import { describePolicy, isEmptyPolicy } from '../../retention/rules.ts';
-import { policyOn } from '../../retention/stores.ts';
-import { describeHeadroom, findHeadroom, type MeasuredDisk } from '../../store/local/headroom.ts';
-import type { Store } from '../../store/types.ts';
-import { formatBytes, HOUR_MS } from '../../util/units.ts';
+import { usualGapMs } from '../../../catalog/backup-interval.ts';
+import { meanGapMs } from '../../../config/formats/cron.ts';
+import { keptCountOf } from '../../../retention/forecast.ts';
+import { describePolicy, isEmptyPolicy } from '../../../retention/rules.ts';
+import { policyOn } from '../../../retention/stores.ts';
+import { describeHeadroom, findHeadroom, type MeasuredDisk } from '../../../store/local/headroom.ts';
+import type { Store } from '../../../store/types.ts';
+import { formatBytes, HOUR_MS } from '../../../util/units.ts';
 import { neededBytes } from './spool-directory.ts';
-import type { SnapshotRun } from './backup-run.ts';
+import type { SnapshotRun } from '../backup-run.ts';
 
 const WEEK_MS = 7 * 24 * HOUR_MS;
 /** A disk with room for this many more backups needs no attention yet, whatever the rules keep. */

@@ -1,13 +1,13 @@
 /** Scans a snapshot for damage while it streams by, and collects the records for the key index in the same pass. */
 import { randomInt } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
-import { collectGarbage } from '../../archive/free-memory.ts';
-import { createScratch } from '../../archive/scratch.ts';
-import type { RandomAccess } from '../../boltdb/random-access.ts';
-import { WardenError } from '../../errors.ts';
-import { type CollectedRecords, RecordCollector } from '../../inspect/index/collect.ts';
-import { createIntegrityScan } from '../../mvcc/integrity-scan/integrity-scan.ts';
-import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { collectGarbage } from '../../../archive/free-memory.ts';
+import { createScratch } from '../../../archive/scratch.ts';
+import type { RandomAccess } from '../../../boltdb/random-access.ts';
+import { WardenError } from '../../../errors.ts';
+import { type CollectedRecords, RecordCollector } from '../../../inspect/index/collect.ts';
+import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 
 export interface ScanOptions {
   readonly spoolDirectory: string;

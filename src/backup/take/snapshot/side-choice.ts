@@ -2,16 +2,16 @@
  * Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
  * otherwise the majority. The majority alone is not enough, because it may be the side that lost its data.
  */
-import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
-import { WardenError } from '../../errors.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { divergenceText, leadingMajority, namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
-import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
-import { hex } from '../../etcd/ids.ts';
-import type { Candidate, ClusterView, Divergence, Side } from '../../etcd/types.ts';
-import { DIVERGED_WARNING, divergedWarningOf } from '../../format/released-texts.ts';
-import type { Verdict } from '../../verify/proof/verdict.ts';
-import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
+import { type Backup, type Catalog, isProved } from '../../../catalog/types.ts';
+import { WardenError } from '../../../errors.ts';
+import { labelOf } from '../../../etcd/cluster/cluster-view.ts';
+import { divergenceText, leadingMajority, namesIn, sideOf } from '../../../etcd/cluster/divergence.ts';
+import { unrepaired } from '../../../etcd/hashkv/recorded-difference.ts';
+import { hex } from '../../../etcd/ids.ts';
+import type { Candidate, ClusterView, Divergence, Side } from '../../../etcd/types.ts';
+import { DIVERGED_WARNING, divergedWarningOf } from '../../../format/released-texts.ts';
+import type { Verdict } from '../../../verify/proof/verdict.ts';
+import type { GenerationAssignment } from '../../../catalog/generations/assignment.ts';
 
 export class SideChoice {
   readonly #sides: Divergence;

@@ -3,22 +3,22 @@
  * checked, and the result goes into the manifest. If the comparison fails, the backup is published with the reason why
  * it has no proof.
  */
-import { createScratch } from '../../archive/scratch.ts';
-import type { RandomAccess } from '../../boltdb/random-access.ts';
-import type { Catalog } from '../../catalog/types.ts';
-import type { ClusterConfig } from '../../config/types.ts';
-import type { JobContext } from '../../context.ts';
-import { asError, errorDetails, WardenError } from '../../errors.ts';
-import { hex } from '../../etcd/ids.ts';
-import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
-import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
-import type { Head } from '../../mvcc/head.ts';
-import { requestHashesByPlan, NO_HASH_RESULTS, type HashResults } from '../../verify/proof/hash-requests.ts';
-import { proofHistory, unprovableSchema, type KeyEstimate } from '../../verify/proof/history.ts';
-import { subjectOf } from '../../verify/proof/local.ts';
-import { prepareProofPlan } from '../../verify/proof/prepare-plan.ts';
-import { labelOf, type ProofPlan } from '../../verify/proof/policy.ts';
-import { evaluateProof, type ProofSubject, type Verdict } from '../../verify/proof/verdict.ts';
+import { createScratch } from '../../../archive/scratch.ts';
+import type { RandomAccess } from '../../../boltdb/random-access.ts';
+import type { Catalog } from '../../../catalog/types.ts';
+import type { ClusterConfig } from '../../../config/types.ts';
+import type { JobContext } from '../../../context.ts';
+import { asError, errorDetails, WardenError } from '../../../errors.ts';
+import { hex } from '../../../etcd/ids.ts';
+import type { ClusterAccess, ClusterView, MemberStatus } from '../../../etcd/types.ts';
+import type { IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
+import type { Head } from '../../../mvcc/head.ts';
+import { requestHashesByPlan, NO_HASH_RESULTS, type HashResults } from '../../../verify/proof/hash-requests.ts';
+import { proofHistory, unprovableSchema, type KeyEstimate } from '../../../verify/proof/history.ts';
+import { subjectOf } from '../../../verify/proof/local.ts';
+import { prepareProofPlan } from '../../../verify/proof/prepare-plan.ts';
+import { labelOf, type ProofPlan } from '../../../verify/proof/policy.ts';
+import { evaluateProof, type ProofSubject, type Verdict } from '../../../verify/proof/verdict.ts';
 import type { AttemptResult } from './attempt.ts';
 
 export interface ProofContext {

@@ -3,10 +3,10 @@
  * it. The other stores may hang for minutes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorDetails } from '../../errors.ts';
-import type { Store } from '../../store/types.ts';
-import { abortAfter } from '../../util/timeouts.ts';
-import { succeeds } from '../../util/waiting.ts';
+import { errorDetails } from '../../../errors.ts';
+import type { Store } from '../../../store/types.ts';
+import { abortAfter } from '../../../util/timeouts.ts';
+import { succeeds } from '../../../util/waiting.ts';
 import type { UploadResult } from './uploads.ts';
 import { type UnavailableStore, SLOW_STORE_GRACE_MS } from './destinations.ts';
 

@@ -2,16 +2,16 @@
  * Writes the manifest, which makes the backup visible. Each store gets it as soon as its own data
  * is confirmed, so that a slow store does not delay the others.
  */
-import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { asError, errorDetails } from '../../errors.ts';
-import { manifestKey } from '../../format/object-keys.ts';
-import { encodeManifest } from '../../format/manifest.ts';
-import type { Signer } from '../../format/sshsig.ts';
-import type { Manifest } from '../../format/types.ts';
-import { waitForStores } from '../../store/grace-period.ts';
-import type { Store } from '../../store/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import type { ProgressEvent } from '../../context.ts';
+import { crashPoint } from '../../../util/runtime/crash-points.ts';
+import { asError, errorDetails } from '../../../errors.ts';
+import { manifestKey } from '../../../format/object-keys.ts';
+import { encodeManifest } from '../../../format/manifest.ts';
+import type { Signer } from '../../../format/sshsig.ts';
+import type { Manifest } from '../../../format/types.ts';
+import { waitForStores } from '../../../store/grace-period.ts';
+import type { Store } from '../../../store/types.ts';
+import type { Logger } from '../../../telemetry/logger.ts';
+import type { ProgressEvent } from '../../../context.ts';
 import type { StoreResult, UploadResult } from './uploads.ts';
 import { confirmStored } from './confirm.ts';
 

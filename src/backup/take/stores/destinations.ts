@@ -1,10 +1,10 @@
 /** Tracks the target stores of a backup and the outcome for each. If one store fails, the others continue. */
-import type { Catalog } from '../../catalog/types.ts';
-import { asError, errorDetails, WardenError } from '../../errors.ts';
-import { StoreFull } from '../../store/store-full.ts';
-import { waitForStores } from '../../store/grace-period.ts';
-import type { Store } from '../../store/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import type { Catalog } from '../../../catalog/types.ts';
+import { asError, errorDetails, WardenError } from '../../../errors.ts';
+import { StoreFull } from '../../../store/store-full.ts';
+import { waitForStores } from '../../../store/grace-period.ts';
+import type { Store } from '../../../store/types.ts';
+import type { Logger } from '../../../telemetry/logger.ts';
 import type { StoreResult } from './uploads.ts';
 
 /** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */

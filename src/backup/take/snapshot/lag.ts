@@ -1,8 +1,8 @@
 /** Estimates how stale the data of the only responding member may be. Pure. */
-import type { Backup } from '../../catalog/types.ts';
-import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
-import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
-import { count } from '../../util/plural.ts';
+import type { Backup } from '../../../catalog/types.ts';
+import type { ClusterView, MemberStatus } from '../../../etcd/types.ts';
+import { labelOf, statusesOf } from '../../../etcd/cluster/cluster-view.ts';
+import { count } from '../../../util/plural.ts';
 
 export interface LagInput {
   /** The revision of the member's snapshot. */

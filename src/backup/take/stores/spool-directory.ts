@@ -1,13 +1,13 @@
 /** Chooses the spool directory for a running backup, and checks that its disk has enough free space. */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { asError, WardenError } from '../../errors.ts';
-import { makeOwnedDirectory } from '../../util/owner.ts';
-import { readFreeBytes } from '../../store/local/free-space.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
-import { requireHeadroom } from '../../store/local/headroom.ts';
-import type { Store } from '../../store/types.ts';
-import { ignoreErrno } from '../../util/errno.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import { makeOwnedDirectory } from '../../../util/owner.ts';
+import { readFreeBytes } from '../../../store/local/free-space.ts';
+import { withDiskTimeout } from '../../../store/local/disk-timeout.ts';
+import { requireHeadroom } from '../../../store/local/headroom.ts';
+import type { Store } from '../../../store/types.ts';
+import { ignoreErrno } from '../../../util/errno.ts';
 
 /**
  * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
