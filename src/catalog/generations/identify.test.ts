@@ -47,7 +47,10 @@ test('beside a clone, rules whose cluster cannot be compared have an unknown own
   expect(await ownerOf(catalog, {})).toEqual({ kind: 'assumed' });
   expect(isOwnerInDoubt(catalog)).toBe(true);
   expect(unidentifiedOwnerOf(catalog, 'a')).toEqual({ kind: 'unknown' });
-  expect(isOwnerInDoubt(catalogOf([original, copiedVm], [clone, storedFact({ kind: 'release', lineage: GENERATION_TWO })]))).toBe(false);
+
+  const released = catalogOf([original, copiedVm], [clone, storedFact({ kind: 'release', lineage: GENERATION_TWO })]);
+  expect(isOwnerInDoubt(released)).toBe(true);
+  expect(unidentifiedOwnerOf(released, undefined)).toEqual({ kind: 'assumed' });
 });
 
 test('a restored cluster without a backup owns nothing, but its original still does', () => {

@@ -66,7 +66,8 @@ export function withSurvivorAsOwner(catalog: Catalog, { clusterId, hasQuorum }: 
 /** Whether the owner must be measured before its rules remove anything, because they may be those of a clone. */
 export function isOwnerInDoubt(catalog: Catalog): boolean {
   if (catalog.owner.kind !== 'assumed') return false;
-  return hasProtectedClone(catalog) || restoredIdsWithoutBackup(catalog).length > 0;
+  // A released clone counts too: it may still be running, and these may be its rules.
+  return catalog.generations.some(isClone) || restoredIdsWithoutBackup(catalog).length > 0;
 }
 
 /**

@@ -146,3 +146,15 @@ test('accept-cluster makes a clone the cluster that counts, and the backups of t
   expect((await backUp(production)).code).toBe(14);
   await expectNothingRemovedAndLatestOf(staging);
 });
+
+test("a clone that still runs after its release does not prune the original's backups", async () => {
+  const staging = await restoreAsStaging();
+  await production.stop();
+  const ofClone = (await backUp(staging)).json<{ id: string }>().id;
+  production = await start('production');
+  await backUpProduction();
+
+  expect((await warden(production, 'release', ofClone)).code).toBe(0);
+  expect((await warden(staging, 'prune', ...rulesOf(staging))).code).toBe(0);
+  await expectNothingRemovedAndLatestOf(production);
+});
