@@ -44,7 +44,7 @@ export interface Backup {
   readonly asOfMs: number;
   /** The uncertainty of a timestamp that contradicts the content of other backups. The name `doubt` is part of the JSON output. */
   readonly doubt?: TimeUncertainty | undefined;
-  /** The manifest from the first store that has a readable one. */
+  /** The manifest from the first store that has a readable one. Its `lineage` is rewritten if two generations were merged. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
   /** `complete`: the backup is on all intended stores that were queried, except `pruned`. `damaged`: no store has an intact copy. */

@@ -33,7 +33,7 @@ export interface RunningCluster extends ObservedCluster {
 }
 
 /** Identifies the owner with a probe that the caller already has. */
-export async function measureOwner(catalog: Catalog, probed: ProbedCluster | undefined, signal: AbortSignal): Promise<Catalog> {
+export async function identifyOwnerByProbe(catalog: Catalog, probed: ProbedCluster | undefined, signal: AbortSignal): Promise<Catalog> {
   if (probed === undefined || catalog.generations.length < 2) return catalog;
   const cluster = runningClusterOf(probed);
   if (cluster === undefined) return catalog;
@@ -44,16 +44,16 @@ export async function measureOwner(catalog: Catalog, probed: ProbedCluster | und
 }
 
 /** For work that usually needs no etcd. It probes the cluster only if the stores have a generation that is not accepted. */
-export async function probeOwner(catalog: Catalog, context: ProbeContext): Promise<Catalog> {
+export async function probeOwnerIfUnaccepted(catalog: Catalog, context: ProbeContext): Promise<Catalog> {
   if (catalog.generations.every(isAccepted)) return catalog;
-  return measureOwner(catalog, await probeConfigured(catalog, context), context.signal);
+  return identifyOwnerByProbe(catalog, await probeConfigured(catalog, context), context.signal);
 }
 
 /** For work that removes backups. Only here can the owner become `unknown`. */
 export async function probeOwnerOfRules(catalog: Catalog, context: ProbeContext): Promise<Catalog> {
   if (!isOwnerInDoubt(catalog)) return catalog;
   const probed = await probeConfigured(catalog, context);
-  const measured = await measureOwner(catalog, probed, context.signal);
+  const measured = await identifyOwnerByProbe(catalog, probed, context.signal);
   if (measured.owner.kind === 'identified') return measured;
   return { ...catalog, owner: unidentifiedOwnerOf(catalog, probed && hex(probed.view.clusterId)) };
 }

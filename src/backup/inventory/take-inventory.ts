@@ -11,7 +11,7 @@ import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { contentsOf, type Listing, lossAfter, lossesSince } from './losses.ts';
-import { probeOwner } from '../../changes/probe-owner.ts';
+import { probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 
 export interface InventoryRequest {
   /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
@@ -94,7 +94,7 @@ async function listStores(
     cache: catalogCache(context.config),
     timeoutMs: graceMs === undefined ? undefined : () => graceMs,
   });
-  const catalog = await probeOwner(listed, context);
+  const catalog = await probeOwnerIfUnaccepted(listed, context);
   if (cluster.changes.keepMs === undefined) return { catalog, changes: undefined };
   return readChangesAndBases(stores, catalog, context);
 }

@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { assignGeneration } from '../../catalog/generations/assignment.ts';
 import { isOriginalOfFork } from '../../catalog/generations/forks.ts';
-import { type Applicant, type ObservedMember, refuseClone } from '../../catalog/generations/original.ts';
+import { type BackupSource, type ObservedMember, refuseClone } from '../../catalog/generations/original.ts';
 import { withOwner, withSurvivorAsOwner } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
-import { liveClusterOf, measureOwner, type ProbedCluster, runningClusterOf } from '../../changes/probe-owner.ts';
+import { liveClusterOf, identifyOwnerByProbe, type ProbedCluster, runningClusterOf } from '../../changes/probe-owner.ts';
 import { withoutLogin } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { isListening } from '../../etcd/cluster/address-probes.ts';
@@ -29,26 +29,26 @@ export async function chooseGeneration(
   const { signal } = context;
   const probed = { view, access };
   const observed = observedClusterOf(view);
-  const catalog = await measureOwner(withSurvivorAsOwner(listed, observed), probed, signal);
+  const catalog = await identifyOwnerByProbe(withSurvivorAsOwner(listed, observed), probed, signal);
 
   const running = runningClusterOf(probed);
   const isOriginal = running !== undefined && (await isOriginalOfFork(catalog, liveClusterOf(running, signal)));
   const acceptCluster = request.acceptCluster || isOriginal;
-  if (!acceptCluster) await refuseClone(catalog, applicantOf(probed, signal), request);
+  if (!acceptCluster) await refuseClone(catalog, sourceOf(probed, signal), request);
 
   const assignment = assignGeneration(catalog, observed, { ...request, acceptCluster }, randomBytes);
   // A run that frees up space for this backup removes nothing of another cluster.
   return { catalog: withOwner(catalog, assignment.generationId), assignment };
 }
 
-function applicantOf({ view, access }: ProbedCluster, signal: AbortSignal): Applicant {
+function sourceOf({ view, access }: ProbedCluster, signal: AbortSignal): BackupSource {
   const statuses = statusesOf(view);
   return {
     observed: observedClusterOf(view),
     members: statuses.map(observedMemberOf),
     endpoints: [...view.members, ...view.strays, ...statuses].flatMap(({ endpoint }) => endpoint ?? []),
     queryOwnMember: (endpoint) => queryMember(access, endpoint, signal),
-    queryStranger: (endpoint) => queryMember(withoutLogin(access), endpoint, signal),
+    queryStoredAddress: (endpoint) => queryMember(withoutLogin(access), endpoint, signal),
   };
 }
 

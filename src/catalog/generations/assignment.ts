@@ -74,8 +74,8 @@ export function assignGeneration(
 function leavesSomethingToAccept({ generations, discontinuities, owner }: Catalog, generationId: string): boolean {
   const isUnaccepted = generations.some((each) => each.id === generationId && !isAccepted(each));
   const isUncertain = discontinuities.some((each) => each.generationId === generationId && !each.accepted);
-  const hasRival = generations.at(-1)?.id !== generationId || generations.some(isClone);
-  return isUnaccepted || isUncertain || (hasRival && owner.kind !== 'assumed');
+  const runsBesideOther = generations.at(-1)?.id !== generationId || generations.some(isClone);
+  return isUnaccepted || isUncertain || (runsBesideOther && owner.kind !== 'assumed');
 }
 
 /**

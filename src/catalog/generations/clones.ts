@@ -11,7 +11,7 @@ type Dated = Pick<Backup, 'id' | 'generationId' | 'timeMs'>;
 export interface Promotion {
   readonly generationId: string;
   readonly clusterId: string;
-  /** The first backup that the other cluster took beside it. */
+  /** From this backup on, the other cluster is known to have run beside it. */
   readonly fromId: string;
   readonly acceptedMs: number;
 }

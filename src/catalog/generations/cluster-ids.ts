@@ -29,7 +29,10 @@ export function acceptedClusterIds(catalog: Known): string[] {
   return [...accepted, ...clonesRestoredFrom(last, catalog), ...announcedSince].map(({ clusterId }) => clusterId);
 }
 
-/** If a clone and its original compete for the same members, it is no clone: the old cluster has returned after a restore. */
+/**
+ * An old cluster that returns after a restore and takes a backup makes the restored cluster look like a clone. So these
+ * clusters still count as accepted, until an operator accepts one.
+ */
 function clonesRestoredFrom(source: Generation | undefined, { generations, facts }: Known): { readonly clusterId: string }[] {
   const undecided = facts.slice(facts.findLastIndex(({ kind }) => kind === 'acceptance') + 1);
   const cloneClusterIds = new Set(generations.filter(isClone).map(({ clusterId }) => clusterId));

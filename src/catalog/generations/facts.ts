@@ -25,7 +25,7 @@ type Meaning =
   /** `recover` has created the cluster in place of another. */
   | { readonly kind: 'succession'; readonly record: Succession }
   | UnreadableSuccession
-  /** The generation is a clone, because an earlier one took `backup` after it had started. */
+  /** The generation is a clone: an earlier one ran beside it from `backup` on. */
   | { readonly kind: 'clone'; readonly generationId: string; readonly backup: string | undefined }
   /** An operator has given up the last backup of the generation. */
   | { readonly kind: 'release'; readonly generationId: string; readonly reason: string | undefined }

@@ -1,4 +1,4 @@
-/** Finds the *foreign* backups: those that the owner's rules must not remove. The example in generations.ts shows each case. */
+/** Finds the *foreign* backups: those that the owner's rules must not remove. Read the example in generations.ts first. */
 import { HOUR_MS } from '../../util/units.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { promotionsOf } from './clones.ts';

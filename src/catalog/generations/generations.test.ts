@@ -37,10 +37,23 @@ test('the example in generations.ts happens as it says', async () => {
     rows.push([clock, ...facts, ...states, findBackup(catalog, 'latest').manifest.label, ...labels].join(' '));
   }
 
+  const observe = (clusterId: string) => ({ clusterId, revision: BigInt(100 + rows.length), raftTerm: 7n, raftIndex: 0n, hasQuorum: true });
+  const identify = (catalog: Catalog, clusterId: string): Promise<Catalog> =>
+    identifyOwner(catalog, { ...observe(clusterId), endpoint: '', compareRecords: () => Promise.resolve('failed') });
+
+  /** Lists the store again, as the daemon does. @param clusterId undefined without endpoints */
+  async function prune(clock: string, clusterId: string | undefined, keepLast: number): Promise<void> {
+    const listed = await list(store);
+    const isInDoubt = isOwnerInDoubt(listed);
+    const measured = isInDoubt && clusterId !== undefined ? await identify(listed, clusterId) : listed;
+    const owner = isInDoubt && measured.owner.kind === 'assumed' ? unidentifiedOwnerOf(listed, clusterId) : measured.owner;
+    await addRow(clock, removedBy({ ...listed, owner }, keepLast, Date.parse(timeOf(clock))));
+  }
+
   async function backUpAndPrune(clock: string, { id, clusterId, keepLast }: typeof production, label: string): Promise<void> {
     const time = timeOf(clock);
-    const observed = { clusterId, revision: BigInt(100 + rows.length), raftTerm: 7n, raftIndex: 0n, hasQuorum: true };
-    const before = await identifyOwner(await list(store), { ...observed, endpoint: '', compareRecords: () => Promise.resolve('failed') });
+    const observed = observe(clusterId);
+    const before = await identify(await list(store), clusterId);
     const assignment = assignGeneration(
       before,
       observed,
@@ -51,22 +64,19 @@ test('the example in generations.ts happens as it says', async () => {
     const generationId = assignment.parent === undefined ? id : assignment.generationId;
     const manifest = seedBackup([store], { time, label, clusterId, lineage: generationId, revision: String(observed.revision) });
     for (const fact of factsOfBackup(before, assignment, manifest)) seedAcceptance([store], { ...storedFieldsOf(fact), time });
-    await addRow(clock, removedBy(withOwner(await list(store), generationId), keepLast, Date.parse(time)));
+    await prune(clock, clusterId, keepLast);
   }
 
   for (const hour of [1, 2, 3]) await backUpAndPrune(`0${hour}:00`, production, `p${hour}`);
   const restore = sampleRestore({ clusterId: 'b' });
   seedAcceptance([store], { kind: 'restore', time: timeOf('03:30'), lineage: production.id, clusterId: 'b', restore });
-  await addRow('03:30');
+  await prune('03:30', staging.clusterId, staging.keepLast);
   await backUpAndPrune('04:00', staging, 's1');
   await backUpAndPrune('05:00', production, 'p4');
   await backUpAndPrune('06:00', staging, 's2');
-
-  const listed = await list(store);
-  expect(isOwnerInDoubt(listed)).toBe(true);
-  await addRow('06:30', removedBy({ ...listed, owner: unidentifiedOwnerOf(listed, undefined) }, 1, Date.parse(timeOf('06:30'))));
+  await prune('06:30', undefined, 1);
   seedAcceptance([store], { kind: 'accept', time: timeOf('06:45'), lineage: staging.id, clusterId: 'b' });
-  await addRow('06:45', removedBy(await list(store), 1, Date.parse(timeOf('06:45'))));
+  await prune('06:45', staging.clusterId, staging.keepLast);
 
   expect(rows).toEqual([
     '01:00 active p1',

@@ -5,26 +5,29 @@
  * the backups of another cluster that may still be running.
  *
  * An example, which generations.test.ts replays. Production keeps its last 3 backups. Staging is restored from one of
- * them, by mistake with production's name and store, and keeps only its last backup. Neither can reach the other.
+ * them, by mistake with production's name and store, and keeps only its last backup. Neither can reach the other. Each
+ * prunes after its backup, and rules count each generation separately.
  *
  *   time   event                          new fact     generation P   generation S   `latest`   removed
  *   01:00  production takes p1                         active                        p1
  *   02:00  production takes p2                         active                        p2
  *   03:00  production takes p3                         active                        p3
- *   03:30  staging is restored from p3    restore      active                        p3
- *   04:00  staging takes s1                            active         active         s1         nothing (1)
- *   05:00  production takes p4            clone        active         clone          p4         p1      (2)
- *   06:00  staging takes s2                            active         clone          p4         s1      (3)
- *   06:30  `prune` without endpoints                   active         clone          p4         nothing (4)
- *   06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (5)
+ *   03:30  staging is restored, prunes    restore      active                        p3         nothing (1)
+ *   04:00  staging takes s1                            active         active         s1         nothing (2)
+ *   05:00  production takes p4            clone        active         clone          p4         p1      (3)
+ *   06:00  staging takes s2                            active         clone          p4         s1      (4)
+ *   06:30  `prune` without endpoints                   active         clone          p4         nothing (5)
+ *   06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (6)
  *
- * (1) The restore has announced S, so S is accepted. But a restore may create a clone, so it does not end P. Staging's
+ * (1) The endpoints lead to the restored cluster, which has no generation yet. The owner is unknown, so every backup is
+ *     *foreign*: these rules must not remove it.
+ * (2) The restore has announced S, so S is accepted. But a restore may create a clone, so it does not end P. Staging's
  *     rule would remove p1 and p2; they are foreign.
- * (2) Production compares itself with both generations, and is identified as P. So S did not replace P, and this backup
+ * (3) Production compares itself with both generations, and is identified as P. So S did not replace P, and this backup
  *     records that S is a clone. Production's rule removes p1, and never s1.
- * (3) Staging is identified as S, so its rule applies only to S.
- * (4) Nothing shows whose rules these are. The owner is unknown, and every backup is foreign.
- * (5) An operator decides that staging replaces production. P was seen running, so its backups stay foreign until it
+ * (4) Staging is identified as S, so its rule applies only to S.
+ * (5) Nothing shows whose rules these are, so the owner is unknown again.
+ * (6) An operator decides that staging replaces production. P was seen running, so its backups stay foreign until it
  *     has had none for 32 days, or is released.
  *
  * | question                                                | file                                             |
@@ -37,8 +40,8 @@
  * | Which backups are marked within their generation?       | successions.ts, emptied.ts, discontinuities.ts   |
  * | What do other commands learn, and what are users told?  | cluster-ids.ts, mismatch.ts                      |
  *
- * This directory is pure. src/changes/probe-owner.ts measures the running cluster for it, and src/retention applies the
- * rules to the backups that are left.
+ * This directory is pure. src/changes/probe-owner.ts measures the running cluster for it. Foreign backups are then pinned
+ * by src/backup/cleanup/verdicts.ts, and their change log by src/changes/retention.ts. src/retention applies the rules.
  */
 import { withImportTimes } from '../history/import-times.ts';
 import { withLaggingMarked } from '../history/lagging.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { backupAt, catalogOf, storedFact } from '../../../test/support/backups/generations.ts';
 import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
-import { type Applicant, type ObservedMember, refuseClone } from './original.ts';
+import { type BackupSource, type ObservedMember, refuseClone } from './original.ts';
 
 const last = backupAt(1, { clusterId: 'a' });
 const { endpoint, id: memberId } = last.manifest.member!;
@@ -10,39 +10,39 @@ const SCHEDULED = { onNewGeneration: 'open' } as const;
 const STILL_RUNNING = `is still running at ${endpoint}`;
 
 /** A cluster of one member at another address than the sender of the last backup. */
-function applicantOf(fields: Partial<ObservedMember>, atOldAddress: ObservedMember | undefined): Applicant {
+function sourceOf(fields: Partial<ObservedMember>, atOldAddress: ObservedMember | undefined): BackupSource {
   const member = { ...sender, endpoint: 'https://10.0.0.9:2379', ...fields };
   return {
     observed: member,
     members: [member],
     endpoints: [member.endpoint],
     queryOwnMember: () => Promise.resolve(member),
-    queryStranger: () => Promise.resolve(atOldAddress),
+    queryStoredAddress: () => Promise.resolve(atOldAddress),
   };
 }
 
 test('a restored cluster is refused while its original responds with a leader', async () => {
   const catalog = catalogOf([last], [storedFact({ kind: 'restore', clusterId: 'b' })]);
-  await expect(refuseClone(catalog, applicantOf({ clusterId: 'b' }, sender), SCHEDULED)).rejects.toThrow(STILL_RUNNING);
+  await expect(refuseClone(catalog, sourceOf({ clusterId: 'b' }, sender), SCHEDULED)).rejects.toThrow(STILL_RUNNING);
   for (const original of [undefined, { ...sender, hasLeader: false }])
-    await expect(refuseClone(catalog, applicantOf({ clusterId: 'b' }, original), SCHEDULED)).resolves.toBeUndefined();
+    await expect(refuseClone(catalog, sourceOf({ clusterId: 'b' }, original), SCHEDULED)).resolves.toBeUndefined();
 });
 
 test('a cluster that an operator has accepted in advance is not refused', async () => {
   const catalog = catalogOf([last], [storedFact({ kind: 'restore', clusterId: 'b', reason: 'moved' })]);
-  await expect(refuseClone(catalog, applicantOf({ clusterId: 'b' }, sender), SCHEDULED)).resolves.toBeUndefined();
+  await expect(refuseClone(catalog, sourceOf({ clusterId: 'b' }, sender), SCHEDULED)).resolves.toBeUndefined();
 });
 
 test('a copied VM is refused, but not a restarted member that has two addresses', async () => {
   const restarted = { raftTerm: 8n };
-  await expect(refuseClone(catalogOf([last]), applicantOf(restarted, sender), SCHEDULED)).rejects.toThrow(STILL_RUNNING);
-  await expect(refuseClone(catalogOf([last]), applicantOf(restarted, { ...sender, ...restarted }), SCHEDULED)).resolves.toBeUndefined();
+  await expect(refuseClone(catalogOf([last]), sourceOf(restarted, sender), SCHEDULED)).rejects.toThrow(STILL_RUNNING);
+  await expect(refuseClone(catalogOf([last]), sourceOf(restarted, { ...sender, ...restarted }), SCHEDULED)).resolves.toBeUndefined();
 });
 
 test('a recorded clone is refused by `backup`, but a schedule still backs it up', async () => {
   const backups = [last, backupAt(2, { clusterId: 'b', lineage: GENERATION_TWO })];
   const catalog = catalogOf(backups, [storedFact({ kind: 'clone', lineage: GENERATION_TWO, clusterId: 'b' })]);
-  const applicant = applicantOf({ clusterId: 'b' }, sender);
-  await expect(refuseClone(catalog, applicant, { onNewGeneration: 'refuse' })).rejects.toThrow('this cluster is a clone');
-  await expect(refuseClone(catalog, applicant, SCHEDULED)).resolves.toBeUndefined();
+  const source = sourceOf({ clusterId: 'b' }, sender);
+  await expect(refuseClone(catalog, source, { onNewGeneration: 'refuse' })).rejects.toThrow('this cluster is a clone');
+  await expect(refuseClone(catalog, source, SCHEDULED)).resolves.toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** Refuses the backup of a clone. Before the stores can tell a clone, its original can, if that still responds. */
+/** Refuses the backup of a clone: one that the stores have recorded, or one whose original still responds. */
 import { refused } from '../../errors.ts';
 import type { Catalog } from '../types.ts';
 import { isRestore, pendingAnnouncementOf } from './announcements.ts';
@@ -15,28 +15,28 @@ export interface ObservedMember extends ObservedCluster {
   readonly hasLeader: boolean;
 }
 
-/** The cluster that wants a backup. A query returns undefined if the member does not respond. */
-export interface Applicant {
+/** The cluster that is about to be backed up. A query returns undefined if the member does not respond. */
+export interface BackupSource {
   readonly observed: ObservedCluster;
   readonly members: readonly ObservedMember[];
   /** Every address that the probe has tried. */
   readonly endpoints: readonly string[];
   readonly queryOwnMember: (endpoint: string) => Promise<ObservedMember | undefined>;
   /** The address comes from a store, so it must get no password. */
-  readonly queryStranger: (endpoint: string) => Promise<ObservedMember | undefined>;
+  readonly queryStoredAddress: (endpoint: string) => Promise<ObservedMember | undefined>;
 }
 
 /**
  * A schedule still backs up a cluster that only the stores call a clone, because its original may have stopped since.
  * @throws WardenError `refused`
  */
-export async function refuseClone(catalog: Catalog, applicant: Applicant, request: Pick<HistoryRequest, 'onNewGeneration'>): Promise<void> {
+export async function refuseClone(catalog: Catalog, source: BackupSource, request: Pick<HistoryRequest, 'onNewGeneration'>): Promise<void> {
   const hint = `${CLONE_REMEDY} \`etcd-warden backup --accept-cluster\``;
-  const generation = generationFor(catalog, applicant.observed.clusterId);
+  const generation = generationFor(catalog, source.observed.clusterId);
   if (generation?.state === 'clone' && request.onNewGeneration === 'refuse') throw refused(describeClone(catalog), hint);
   if (generation !== currentGeneration(catalog.generations)) return;
 
-  const original = await findRunningOriginal(catalog, applicant);
+  const original = await findRunningOriginal(catalog, source);
   if (original === undefined) return;
   throw refused(`this cluster is a clone: the cluster that is backed up as ${catalog.cluster} is still running at ${original}`, hint);
 }
@@ -45,34 +45,34 @@ export async function refuseClone(catalog: Catalog, applicant: Applicant, reques
  * After a restore or a restart, queries the member that sent the last backup.
  * @returns its address, if a separate cluster still continues the backups there
  */
-async function findRunningOriginal(catalog: Catalog, applicant: Applicant): Promise<string | undefined> {
-  const { observed, members, endpoints } = applicant;
+async function findRunningOriginal(catalog: Catalog, source: BackupSource): Promise<string | undefined> {
+  const { observed, members, endpoints } = source;
   const current = currentGeneration(catalog.generations);
   if (current?.state !== 'active') return undefined;
   const last = catalog.backups.findLast(({ generationId, suspect }) => generationId === current.id && suspect === undefined);
   const sender = last?.manifest.member;
   if (last === undefined || sender === undefined || endpoints.includes(sender.endpoint)) return undefined;
 
-  // The twin is the member of this cluster that has the IDs of the sender.
-  const twin = members.find(({ clusterId, memberId }) => clusterId === current.clusterId && memberId === sender.id);
-  const hasRestarted = twin !== undefined && observed.raftTerm !== BigInt(last.manifest.raftTerm);
+  // In a copied VM, a member has the IDs of the sender.
+  const sameIds = members.find(({ clusterId, memberId }) => clusterId === current.clusterId && memberId === sender.id);
+  const hasRestarted = sameIds !== undefined && observed.raftTerm !== BigInt(last.manifest.raftTerm);
   const announcement = pendingAnnouncementOf(catalog, observed.clusterId);
   const mayBeCopy = announcement === undefined ? hasRestarted : isRestore(announcement);
   if (!mayBeCopy) return undefined;
 
-  const other = await applicant.queryStranger(sender.endpoint);
+  const other = await source.queryStoredAddress(sender.endpoint);
   if (other === undefined || !other.hasLeader) return undefined;
   const continuesBackups = newGenerationReason(other, current, [last]) === undefined;
   if (!continuesBackups) return undefined;
   if (observed.clusterId !== current.clusterId) return sender.endpoint;
-  return twin !== undefined && (await areTwoProcesses(twin, other, applicant)) ? sender.endpoint : undefined;
+  return sameIds !== undefined && (await areTwoProcesses(sameIds, other, source)) ? sender.endpoint : undefined;
 }
 
 /** One member can have two addresses. Its counters then lie between those of an earlier and a later query. */
-async function areTwoProcesses(twin: ObservedMember, other: ObservedMember, { queryOwnMember }: Applicant): Promise<boolean> {
-  if (twin.memberId !== other.memberId) return false;
-  const later = await queryOwnMember(twin.endpoint);
+async function areTwoProcesses(sameIds: ObservedMember, other: ObservedMember, { queryOwnMember }: BackupSource): Promise<boolean> {
+  if (sameIds.memberId !== other.memberId) return false;
+  const later = await queryOwnMember(sameIds.endpoint);
   if (later === undefined) return false;
   const counters = ['raftTerm', 'raftIndex', 'revision'] as const;
-  return counters.some((name) => other[name] < twin[name] || other[name] > later[name]);
+  return counters.some((name) => other[name] < sameIds[name] || other[name] > later[name]);
 }

@@ -1,4 +1,10 @@
-/** Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. */
+/**
+ * Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. Three words lead to them:
+ *
+ * - *confirmed*: it is the cluster's first generation, or an operator, a restore or a recovery has named it.
+ * - *accepted*: it is confirmed, or started before one that is.
+ * - *decided*: it is confirmed by something other than a restore, which may have created a clone. That ends all earlier ones.
+ */
 import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { type Succession, supersededBy } from '../../format/succession.ts';
@@ -25,9 +31,7 @@ export function generationsOf(backups: readonly First[], facts: readonly Generat
   const started = ownStartsOf(backups, facts);
   const own = withWinnerLast(started, records);
 
-  // Confirming a generation accepts all that started before it.
   const lastConfirmed = started.findLastIndex(({ generationId }) => confirmedIds.has(generationId));
-  // It also ends them, unless a restore has confirmed it: that may have created a clone.
   const decisions = facts.filter((fact) => !isRestore(fact));
   const decidedIds = confirmedIdsOf(backups, decisions);
   const lastDecided = own.findLastIndex(({ generationId }) => decidedIds.has(generationId));
@@ -56,7 +60,6 @@ export function generationsOf(backups: readonly First[], facts: readonly Generat
   }));
 }
 
-/** Returns the cluster's first generation, and those that an operator, a restore or a recovery has named. */
 export function confirmedIdsOf(backups: readonly First[], facts: readonly GenerationFact[]): ReadonlySet<string> {
   const firsts = firstBackupsOf(backups).filter((backup) => !isImported(backup));
   const [oldest] = ownStartsOf(backups, facts);

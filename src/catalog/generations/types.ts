@@ -10,10 +10,13 @@ export type GenerationState =
   | 'unaccepted'
   /** It is the right cluster, and nothing has ended it. It may be running, even if a later generation has started. */
   | 'active'
-  /** It is the past of a later generation: an operator or a recovery has replaced it, or an operator has released it. */
+  /** It is the past of a later generation: it was replaced by an operator or a recovery, released, or accepted only with that one. */
   | 'ended';
 
-/** The backups of one history. A catalog lists the imported generation first, then the clones, then the others, oldest first. */
+/**
+ * The backups of one history. A catalog lists the imported generation first, then the clones, and then the others in the
+ * order in which they took over. The last one is the *current* generation.
+ */
 export interface Generation {
   readonly id: string;
   readonly clusterId: string;
@@ -28,11 +31,11 @@ export interface Generation {
 
 /** The cluster that a process works for, and whose retention rules it has. */
 export type Owner =
-  /** Nothing was measured, so it is taken to be the cluster of the current generation. That is the usual case. */
+  /** It is taken to be the cluster of the current generation, because no measurement says otherwise. That is the usual case. */
   | { readonly kind: 'assumed' }
   /** The cluster at the endpoints continues this generation, or starts it with the backup in progress. */
   | { readonly kind: 'identified'; readonly generationId: string }
-  /** Several clusters use the name, and the endpoints lead to none that has a generation. Its rules remove nothing. */
+  /** Several clusters use the name, and the endpoints lead to none that has a generation. Its rules remove no cluster's backups. */
   | { readonly kind: 'unknown' };
 
 /** See discontinuities.ts. */

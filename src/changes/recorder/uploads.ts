@@ -142,7 +142,7 @@ export class Uploads {
 
   /**
    * Compresses and encrypts a closed local segment. A local segment without a complete revision is removed.
-   * @param generation replaces the generation in the header, which was unknown when the segment was started
+   * @param generationId replaces the generation in the header, which was unknown when the segment was started
    * @returns the content of the local segment
    */
   encode(path: string, generationId?: string): Promise<Buffer | undefined> {

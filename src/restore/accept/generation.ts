@@ -19,7 +19,7 @@ import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData 
 import { withStores } from '../../store/stores.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { detectNewHistory, type NewHistory } from './new-history.ts';
-import { type ProbedCluster, probeOwner } from '../../changes/probe-owner.ts';
+import { type ProbedCluster, probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 
@@ -56,7 +56,7 @@ export function newestGenerationOf(catalog: Catalog): Generation {
 
 /** Beside a clone, the endpoints decide which generation is accepted. */
 export async function withGenerationToAccept(catalog: Catalog, context: JobContext): Promise<Catalog> {
-  return catalog.generations.some(isClone) ? probeOwner(catalog, context) : catalog;
+  return catalog.generations.some(isClone) ? probeOwnerIfUnaccepted(catalog, context) : catalog;
 }
 
 export function areBackupsAccepted(catalog: Catalog): boolean {

@@ -31,7 +31,7 @@ import { provableBackups } from './history.ts';
 import { subjectOf } from './local.ts';
 import { prepareProofPlan } from './prepare-plan.ts';
 import { evaluateProof, type Verdict } from './verdict.ts';
-import { measureOwner, type ProbedCluster } from '../../changes/probe-owner.ts';
+import { identifyOwnerByProbe, type ProbedCluster } from '../../changes/probe-owner.ts';
 
 export interface ProveResult {
   readonly cluster: string;
@@ -90,7 +90,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
 
 /** A copied VM has the cluster ID of its original, whose backups would look suspect to it. */
 async function findOwnGenerationId(catalog: Catalog, probed: ProbedCluster, signal: AbortSignal): Promise<string | undefined> {
-  return generationFor(await measureOwner(catalog, probed, signal), undefined)?.id;
+  return generationFor(await identifyOwnerByProbe(catalog, probed, signal), undefined)?.id;
 }
 
 interface ProveRun {
