@@ -84,8 +84,8 @@ describe('facts', () => {
     expect((await releaseBackup(stores, catalog, catalog.backups[0]!, at('11:00'))).releasedGeneration).toBeUndefined();
     expect((await releaseBackup(stores, catalog, catalog.backups[1]!, at('11:00'))).releasedGeneration).toBe(GENERATION_ONE);
     expect((await readCatalog(stores, 'prod', { signal })).generations).toMatchObject([
-      { released: true },
-      { released: false, accepted: false },
+      { isReleased: true },
+      { isReleased: false, state: 'unaccepted' },
     ]);
   });
 
