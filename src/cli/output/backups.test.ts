@@ -118,6 +118,13 @@ describe('catalog notes', () => {
     expect(catalogNotes({ ...empty, generations, backups: [...backups, backup({ id: 'b3' })] })[0]).not.toContain('recover');
   });
 
+  test('says where the superseded backups of a cluster end, if later ones count again', () => {
+    const superseded = ['b1', 'b2'].map((id) => backup({ id, supersededBy: 'ab' }));
+    expect(catalogNotes({ ...empty, backups: superseded })).toEqual([expect.stringMatching(/is superseded .* from b1 on are/)]);
+    const notes = catalogNotes({ ...empty, backups: [...superseded, backup({ id: 'b3' })] });
+    expect(notes).toEqual([expect.stringMatching(/was superseded .* from b1 to b2 are/)]);
+  });
+
   test('names a modified manifest even if another store has the signed one', () => {
     const backup = { id: '20261122T100000123Z-k3f9qa' };
     const anomaly = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;

@@ -192,6 +192,17 @@ function dataLossText(catalog: Catalog, generationId: string, acceptCommand: str
   return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
 }
 
+function supersededNotes(backups: readonly Backup[]): string[] {
+  const superseded = backups.filter(({ supersededBy, clone }) => supersededBy !== undefined && clone !== true);
+  const byCluster = Map.groupBy(superseded, ({ manifest }) => manifest.clusterId);
+  return Array.from(byCluster, ([clusterId, own]) => {
+    const [first, last] = [own[0]!, own.at(-1)!];
+    const countsAgain = backups.findLast(({ manifest }) => manifest.clusterId === clusterId)?.supersededBy === undefined;
+    const [verb, end] = countsAgain ? ['was', `to ${last.id}`] : ['is', 'on'];
+    return `cluster ${clusterId} ${verb} superseded by cluster ${first.supersededBy}, so its backups from ${first.id} ${end} are used only by their ID`;
+  });
+}
+
 /** Lists problems in the catalog that the operator should know about. */
 export function catalogNotes(catalog: Catalog): string[] {
   const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
@@ -218,14 +229,7 @@ export function catalogNotes(catalog: Catalog): string[] {
         ({ clusterId, firstId }) =>
           `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own`,
       ),
-    ...Array.from(
-      Map.groupBy(
-        backups.filter(({ supersededBy, clone }) => supersededBy !== undefined && clone !== true),
-        ({ manifest }) => manifest.clusterId,
-      ),
-      ([clusterId, own]) =>
-        `cluster ${clusterId} is superseded by cluster ${own[0]!.supersededBy}, so its backups from ${own[0]!.id} on are used only by their ID`,
-    ),
+    ...supersededNotes(backups),
     ...discontinuities
       .filter(({ accepted }) => !accepted)
       .map(({ id }) =>
