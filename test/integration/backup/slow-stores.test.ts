@@ -108,10 +108,11 @@ describe.concurrent('while a store is slow', () => {
     expect((await instance.backup(request)).stores).toMatchObject([{ outcome: 'failed' }, { outcome: 'stored' }]);
   });
 
+  // These run alone: beside the others, the bucket can miss the grace period of the listing, which defers the upload too.
   test.for([
     ['no upload starts if the deadline would cancel it at the maxRate of the bucket', 10, 'partial'],
     ['a maxRate that suffices does not defer the upload', '1MiB', 'complete'],
-  ] as const)('%s', async ([, maxRate, outcome], context) => {
+  ] as const)('%s', { concurrent: false }, async ([, maxRate, outcome], context) => {
     const instance = await subject(context, { s3Options: { maxRate } });
     const request = { deadline: new Date(Date.now() + 600_000).toISOString() };
     // Only the second backup knows how well the database compresses.

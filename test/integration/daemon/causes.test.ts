@@ -130,12 +130,13 @@ const FURTHER_CAUSES: readonly Cause[] = [
     ...OF_ETCD,
     name: 'a wrong CA',
     inject: () => ({ cluster: { tls: { ...clientTls(), caFile: certificates.untrustedCaFile } } }),
-    named: /untrusted CA|not signed by/,
+    named: /untrusted CA|not signed by|was signed by .* does not contain/,
   },
   {
     ...OF_BUCKET,
     name: 'a bucket that does not resolve',
-    inject: () => ({ store: { endpoint: `https://${UNRESOLVABLE}` } }),
+    // With the default retries, each command would wait about a minute for the name.
+    inject: () => ({ store: { endpoint: `https://${UNRESOLVABLE}`, retries: 1 } }),
     named: /ENOTFOUND|EAI_|EINVAL/,
   },
 ];
