@@ -1,6 +1,6 @@
 /**
  * Whose backup is it? Several clusters can write to one name in a store: after a restore, a recovery or a rollback, or
- * because somebody has copied the configuration. The backups of one history form a *generation*, and the generation
+ * because an operator has copied the configuration. The backups of one history form a *generation*, and the generation
  * of the cluster that a process works for is the *owner* of its catalog. An owner's retention rules must not remove
  * the backups of another cluster that may still be running.
  *
