@@ -28,8 +28,7 @@ beforeAll(async () => {
 
 async function recover(node: KubeNode, flags: string): Promise<Recovered> {
   const { code, stdout, stderr } = await node.attempt(`etcd-warden recover --yes --json ${flags}`, { env });
-  // Without a store, the exit code is 3.
-  if (code !== (flags.includes('--from') ? 0 : 3)) throw new Error(`exit ${code}\n${stdout}${stderr}${await node.logs('etcd', 'kube-')}`);
+  if (code !== 0) throw new Error(`exit ${code}\n${stdout}${stderr}${await node.logs('etcd', 'kube-')}`);
   return JSON.parse(stdout) as Recovered;
 }
 
