@@ -17,6 +17,7 @@ export interface LocalEtcd {
 
 const PLAIN_TEXT_TIMEOUT_MS = 1_000;
 const DETECTION_TIMEOUT_MS = 15_000;
+const FLAGS_HINT = 'to choose the connection yourself, add --endpoints, and for TLS --cacert, --cert and --key';
 
 /** @param loaded must have no connection options */
 export async function findLocalEtcd({ config }: LoadedConfig): Promise<LocalEtcd> {
@@ -38,7 +39,8 @@ export async function findLocalEtcd({ config }: LoadedConfig): Promise<LocalEtcd
     return { obstacle: [`this host has ${instances.length} etcd instances, so ${fallback} was tried. Choose one:`, ...lines].join('\n') };
   }
   const { connection, obstacle } = await findLocalConnection(instance);
-  if (connection === undefined) return { obstacle: `${instance.label} was not used, because ${obstacle}` };
+  if (connection === undefined)
+    return { obstacle: `the etcd on this host (${instance.label}) was not used, because ${obstacle}\n${FLAGS_HINT}` };
   const { endpoints, certFile } = connection;
   if (endpoints[0]?.replace('//localhost:', '//127.0.0.1:') === fallback) return {};
   return {

@@ -41,6 +41,9 @@ const SCRIPT = `
   put /registry/configmaps/a/b x --endpoints https://127.0.0.1:2379 $tls
   run backup backup --to ./kubernetes
   run elsewhere status --endpoints https://127.0.0.1:2379
+  mv ${PKI}/healthcheck-client.crt .; mv ${PKI}/server.key .
+  run no-certificate status
+  mv healthcheck-client.crt server.key ${PKI}
 
   ${GATEWAY} 2>gw.log &
   put /registry/tenant x --endpoints 127.0.0.1:12379
@@ -107,6 +110,11 @@ describe.runIf(canMount)('on a control plane node', () => {
   test('that certificate does not go to endpoints that the user names', () => {
     expect(read('elsewhere.err')).not.toContain('healthcheck-client');
     expect(read('elsewhere.code')).not.toBe('0\n');
+  });
+
+  test('without a client certificate, the error names the etcd that was not used, and the flags to add', () => {
+    expect(read('no-certificate.err')).toMatch(/the etcd on this host \(the static pod \S+\) was not used, because no client certificate/);
+    expect(read('no-certificate.err')).toContain('add --endpoints, and for TLS --cacert, --cert and --key');
   });
 
   test('with two etcds the default stays, and its error lists the flags for each', () => {
