@@ -29,6 +29,9 @@ helper_binaries_dir = ["${dirname(program('netavark'))}"]
 network_config_dir = "${work}/networks"
 `;
 
+/** As root, buildah caches in /var/lib/containers, whatever its --root. */
+const PRIVATE_MOUNTS = ['--mount', 'sh', '-c', 'mount -t tmpfs none /var/lib && exec "$@"', 'sh'];
+
 /** The vfs driver and chroot isolation need no cgroups, and the mounts end with each command. */
 async function buildah(...args: readonly string[]): Promise<string> {
   const storage = ['--storage-driver=vfs', `--root=${work}/storage`, `--runroot=${work}/run`];
@@ -40,7 +43,7 @@ async function buildah(...args: readonly string[]): Promise<string> {
     BUILDAH_ISOLATION: 'chroot',
     BUILDAH_FORMAT: 'docker',
   };
-  return (await run('unshare', ['--mount', program('buildah'), ...storage, ...args], { env, timeoutMs: 600_000 })).trim();
+  return (await run('unshare', [...PRIVATE_MOUNTS, program('buildah'), ...storage, ...args], { env, timeoutMs: 600_000 })).trim();
 }
 
 async function makeStandIn(name: string, fill: (root: string) => unknown): Promise<string> {

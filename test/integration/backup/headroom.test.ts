@@ -65,12 +65,12 @@ function configure(more: Partial<ProductOptions> = {}, wrapper = '') {
   return (...args: string[]) => runWarden([...args, '--config', configPath], { program: inNamespace(wrapper) });
 }
 
-/** Returns a wrapper that hides etcd's process, and mounts a file from the node, as in a pod. */
+/** Returns a wrapper that hides etcd's process and this host's image directories, and mounts a file from the node, as in a pod. */
 function asPod(hostsFile: string): string {
   const hosts = join(own, hostsFile);
   mkdirSync(fromOutside(join(hosts, '..')), { recursive: true });
   writeFileSync(fromOutside(hosts), '');
-  return `unshare -mpf --kill-child --mount-proc sh -c 'mount --bind ${hosts} /etc/hosts && exec "$@"' sh`;
+  return `unshare -mpf --kill-child --mount-proc sh -c 'mount -t tmpfs none /var/lib && mount --bind ${hosts} /etc/hosts && exec "$@"' sh`;
 }
 
 describe.runIf(canMount)("on etcd's disk", () => {
