@@ -2,20 +2,13 @@
 import { createHash } from 'node:crypto';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { NO_RULES } from '../../retention/recommended.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { rulesByStore } from '../../retention/stores.ts';
 import type { ClusterPolicy } from '../../retention/types.ts';
 import type { StoreNote } from '../../store/types.ts';
 
-const NO_RULES = describePolicy({
-  keepLast: 0,
-  keepHourly: 0,
-  keepDaily: 0,
-  keepWeekly: 0,
-  keepMonthly: 0,
-  keepYearly: 0,
-  keepWithinMs: 0,
-});
+const KEEP_ALL_TEXT = describePolicy(NO_RULES);
 
 export function rulesDigestOf(policy: ClusterPolicy, changesKeepMs: number | undefined): string {
   return digestOf(describePolicy(policy), rulesByStore(policy), changesKeepMs);
@@ -28,7 +21,7 @@ export function differingRulesNotesOf(catalog: Catalog, policy: ClusterPolicy, c
   if (newest === undefined || recorded === undefined) return [];
   const rules = describePolicy(policy);
   const byStore = rulesByStore(policy);
-  if (rules === NO_RULES && byStore.length === 0) return [];
+  if (rules === KEEP_ALL_TEXT && byStore.length === 0) return [];
 
   // `--from` changes the order of the stores.
   const positionOf = ({ store }: { readonly store: string }): number => [...newest.manifest.stores, store].indexOf(store);
@@ -36,7 +29,7 @@ export function differingRulesNotesOf(catalog: Catalog, policy: ClusterPolicy, c
   const harmless = [changesKeepMs, undefined].flatMap((keepMs) => [
     digestOf(rules, byStore, keepMs),
     digestOf(rules, inRecordedOrder, keepMs),
-    digestOf(NO_RULES, [], keepMs),
+    digestOf(KEEP_ALL_TEXT, [], keepMs),
   ]);
   if (harmless.includes(recorded)) return [];
   const message = `the retention rules of this run (${rules}) or its changes.keep differ from those of the newest backup ${newest.id}: check that they are meant for ${catalog.cluster}`;

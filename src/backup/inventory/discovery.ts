@@ -16,6 +16,7 @@ import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { parseKey } from '../../format/object-keys.ts';
+import { NO_RULES } from '../../retention/recommended.ts';
 import { prefixView } from '../../store/prefix-view.ts';
 import { openStores } from '../../store/stores.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
@@ -42,17 +43,7 @@ const MAX_INVENTORIES_PER_RESULT = 500;
 /** Clusters are read concurrently to hide the latency of a bucket. */
 const READ_CONCURRENCY = 4;
 
-const KEEP_ALL: RetentionConfig = {
-  keepLast: 0,
-  keepHourly: 0,
-  keepDaily: 0,
-  keepWeekly: 0,
-  keepMonthly: 0,
-  keepYearly: 0,
-  keepWithinMs: 0,
-  timeZone: 'UTC',
-  maxRemovals: 0,
-};
+const KEEP_ALL: RetentionConfig = { ...NO_RULES, timeZone: 'UTC', maxRemovals: 0 };
 
 /** @throws only when the signal aborts */
 export async function discoverClusters(request: DiscoveryOptions, context: JobContext): Promise<DiscoveryResult> {

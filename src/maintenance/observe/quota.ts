@@ -1,5 +1,5 @@
 import type { MemberStatus } from '../../etcd/types.ts';
-import { DEFAULT_QUOTA } from '../../platform/quota-setting.ts';
+import { DEFAULT_QUOTA, quotaBytesOf } from '../../platform/quota-setting.ts';
 import type { Quota } from '../planner/types.ts';
 import type { MetricsReading } from './metrics-parser.ts';
 
@@ -21,8 +21,8 @@ export function quotaOf(
   return { bytes: DEFAULT_QUOTA, source: 'default' };
 }
 
-/** As in --quota-backend-bytes: 0 means the default, and a negative number means no quota. */
+/** @returns undefined if the quota is off */
 function bytesOf(flag: number): number | undefined {
-  if (flag < 0) return undefined;
-  return flag === 0 ? DEFAULT_QUOTA : flag;
+  const bytes = quotaBytesOf(flag);
+  return bytes === Infinity ? undefined : bytes;
 }
