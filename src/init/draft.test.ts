@@ -109,7 +109,7 @@ describe('access to an object store', () => {
   });
 
   test.each([{ type: 'authorized_user' }, { type: 'impersonated_service_account', source_credentials: { type: 'authorized_user' } }])(
-    'to Google is refused with the login of a person: $type',
+    'to Google is refused with user credentials: $type',
     async (login) => {
       file('application_default_credentials.json', JSON.stringify(login));
       await expect(draftOf({ to: 'gs://backups' }, { CLOUDSDK_CONFIG: directory })).rejects.toMatchObject({ code: 'refused' });

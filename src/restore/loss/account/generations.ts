@@ -1,7 +1,7 @@
 /** Chooses the generations of backups that an account has to cover. */
 
 /**
- * Whoever accepted a generation gave up the earlier ones. So the last accepted generation still counts, even after a
+ * Accepting a generation gives up the earlier ones. So the last accepted generation still counts, even after a
  * cluster that was rolled back has taken newer backups.
  * @param generations oldest first
  */
