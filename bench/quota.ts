@@ -6,7 +6,7 @@ import { STABLE_LEADER, startCluster, type Cluster } from '../test/support/etcd/
 import { type FillOptions, values } from '../test/support/etcd/load.ts';
 import type { Member } from '../test/support/etcd/member.ts';
 import { encode, integer, messages } from '../test/support/etcd/protobuf.ts';
-import { startDaemon } from '../test/support/run-warden.ts';
+import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory } from './databases.ts';
 import { table } from './measure.ts';
@@ -53,13 +53,29 @@ const SCRIPT_INTERVAL_MS = 60_000;
 const KEEPERS = ['etcd-warden', 'auto-compaction', 'script'] as const;
 type Keeper = (typeof KEEPERS)[number];
 
-interface Result {
-  writes: number;
-  refused: number;
-  slowestMs: number;
-  /** Infinity if nothing was compacted. */
-  leastHistoryMs: number;
+interface Writes {
+  readonly sent: number;
+  readonly refused: number;
+  /** The longest time from the first attempt of a write until etcd accepted one. The writer's own rests do not count. */
+  readonly longestGapMs: number;
+  /** The run ended during the longest gap. */
+  readonly isGapOpen: boolean;
 }
+
+interface Actions {
+  readonly compactions: number;
+  readonly defragmentations: number;
+}
+
+interface Result {
+  readonly writes: Writes;
+  /** Infinity if nothing was compacted. */
+  readonly leastHistoryMs: number;
+  /** Undefined for etcd's auto-compaction. */
+  readonly actions: Actions | undefined;
+}
+
+const COLUMNS = ['writer', 'kept by', 'refused writes', 'longest gap, s', 'least history, s', 'compactions', 'defragmentations'];
 
 export async function benchQuota({ seconds, only }: { readonly seconds: number; readonly only: string | undefined }): Promise<boolean> {
   let isWithinLimit = true;
@@ -67,15 +83,23 @@ export async function benchQuota({ seconds, only }: { readonly seconds: number; 
     const load = LOADS[name];
     if (load === undefined) throw new Error(`--only: ${name} is not one of ${Object.keys(LOADS).join(', ')}`);
     const results = await measureKeepers(load, seconds);
-    const rows: string[][] = [];
-    for (const [index, { writes, refused, slowestMs, leastHistoryMs }] of results.entries()) {
-      const history = Number.isFinite(leastHistoryMs) ? (leastHistoryMs / 1000).toFixed(0) : 'all';
-      rows.push([name, KEEPERS[index]!, `${refused} of ${writes}`, (slowestMs / 1000).toFixed(2), history]);
-    }
-    if (results[KEEPERS.indexOf('etcd-warden')]!.refused > results[KEEPERS.indexOf('script')]!.refused) isWithinLimit = false;
-    console.log(table(['writer', 'kept by', 'refused writes', 'longest pause, s', 'least history, s'], rows));
+    const refusedWith = (keeper: Keeper): number => results[KEEPERS.indexOf(keeper)]!.writes.refused;
+    if (refusedWith('etcd-warden') > refusedWith('script')) isWithinLimit = false;
+    const rows = results.map((result, index) => [name, KEEPERS[index]!, ...cellsOf(result)]);
+    console.log(table(COLUMNS, rows));
   }
   return isWithinLimit;
+}
+
+function cellsOf({ writes, leastHistoryMs, actions }: Result): string[] {
+  const gapSeconds = (writes.longestGapMs / 1000).toFixed(2);
+  return [
+    `${writes.refused} of ${writes.sent}`,
+    writes.isGapOpen ? `over ${gapSeconds}` : gapSeconds,
+    Number.isFinite(leastHistoryMs) ? (leastHistoryMs / 1000).toFixed(0) : 'all',
+    String(actions?.compactions ?? ''),
+    String(actions?.defragmentations ?? ''),
+  ];
 }
 
 /** Clusters run side by side, under the same background load. The largest take turns, because they would saturate the disk. */
@@ -101,19 +125,23 @@ async function measureKeeper(keeper: Keeper, load: Load, seconds: number): Promi
       clusters: { bench: { endpoints: cluster.endpoints } },
       stores: { disk: { type: 'local', path: join(work, 'store') } },
     };
-    await using _daemon = keeper === 'etcd-warden' ? await startDaemon(config, { program: EXECUTABLE }) : undefined;
+    await using daemon = keeper === 'etcd-warden' ? await startDaemon(config, { program: EXECUTABLE }) : undefined;
     const end = AbortSignal.timeout(seconds * 1000);
-    const result = { writes: 0, refused: 0, slowestMs: 0, leastHistoryMs: Infinity };
     const written: Written[] = [];
-    await Promise.all([
-      write(leader, load, written, result, end),
-      watchHistory(cluster, written, result, end),
+    const [writes, leastHistoryMs, scriptActions] = await Promise.all([
+      write(leader, load, written, end),
+      watchHistory(cluster, written, end),
       keeper === 'script' ? runScript(cluster, leader, quotaBytes, end) : undefined,
     ]);
-    return result;
+    return { writes, leastHistoryMs, actions: daemon === undefined ? scriptActions : await actionsOf(daemon) };
   } finally {
     removeDirectory(work);
   }
+}
+
+async function actionsOf(daemon: Daemon): Promise<Actions> {
+  const count = async (action: string): Promise<number> => (await daemon.metric('etcd_warden_maintenance_actions_total', { action })) ?? 0;
+  return { compactions: await count('compact'), defragmentations: await count('defrag') };
 }
 
 interface Written {
@@ -121,51 +149,74 @@ interface Written {
   readonly atMs: number;
 }
 
-async function write(leader: Member, load: Load, written: Written[], result: Result, end: AbortSignal): Promise<void> {
+async function write(leader: Member, load: Load, written: Written[], end: AbortSignal): Promise<Writes> {
   const { quotaMiB, valueBytes, fillSeconds, restSeconds = 0 } = load;
   const value = values(1, valueBytes, true)();
   const secondsPerWrite = (fillSeconds * valueBytes) / (quotaMiB * 2 ** 20);
   const startedMs = performance.now();
+  let sent = 0;
+  let longestGapMs = 0;
+  // A refusal is fast, so the gap lasts from the first attempt to the next write that is accepted.
+  let waitingSinceMs: number | undefined;
   while (!end.aborted) {
-    const sentMs = performance.now();
-    try {
-      const put = encode([1, `/app/${result.writes % KEYS}`], [2, value]);
-      const reply = await leader.rpc.call('etcdserverpb.KV/Put', put, { timeoutMs: 60_000 });
-      written.push({ revision: integer(messages(reply, 1)[0]!, 3), atMs: performance.now() });
-    } catch {
-      result.refused += 1;
+    waitingSinceMs ??= performance.now();
+    const revision = await put(leader, `/app/${sent % KEYS}`, value);
+    sent += 1;
+    if (revision !== undefined) {
+      const atMs = performance.now();
+      written.push({ revision, atMs });
+      longestGapMs = Math.max(longestGapMs, atMs - waitingSinceMs);
+      waitingSinceMs = undefined;
     }
-    result.writes += 1;
-    result.slowestMs = Math.max(result.slowestMs, performance.now() - sentMs);
-    const busySeconds = result.writes * secondsPerWrite;
+    const busySeconds = sent * secondsPerWrite;
     const dueMs = startedMs + 1000 * (busySeconds + restSeconds * Math.floor(busySeconds / BURST_SECONDS));
     await sleep(dueMs - performance.now(), end);
   }
+  const openGapMs = waitingSinceMs === undefined ? 0 : performance.now() - waitingSinceMs;
+  return { sent, refused: sent - written.length, longestGapMs: Math.max(longestGapMs, openGapMs), isGapOpen: openGapMs > longestGapMs };
 }
 
-/** The history is the age of the oldest write after the compacted revision. */
-async function watchHistory(cluster: Cluster, written: readonly Written[], result: Result, end: AbortSignal): Promise<void> {
+/** @returns the revision of the write, or undefined if it failed for any reason */
+async function put(leader: Member, key: string, value: Uint8Array): Promise<bigint | undefined> {
+  try {
+    const reply = await leader.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, value]), { timeoutMs: 60_000 });
+    return integer(messages(reply, 1)[0]!, 3);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the least history of the run. The history is the age of the oldest write after the compacted revision. */
+async function watchHistory(cluster: Cluster, written: readonly Written[], end: AbortSignal): Promise<number> {
   const client = openMaintenanceClient(cluster.access());
+  let leastMs = Infinity;
   while (await sleep(500, end)) {
     const compacted = await client.compactRevision();
     if (compacted === undefined || compacted === 0n) continue;
     const oldest = written.find(({ revision }) => revision > compacted);
-    result.leastHistoryMs = Math.min(result.leastHistoryMs, oldest === undefined ? 0 : performance.now() - oldest.atMs);
+    leastMs = Math.min(leastMs, oldest === undefined ? 0 : performance.now() - oldest.atMs);
   }
   client.close();
+  return leastMs;
 }
 
 /** What operators put into cron: at 80 % of the quota, compact everything, defragment and disarm. */
-async function runScript(cluster: Cluster, leader: Member, quotaBytes: number, end: AbortSignal): Promise<void> {
+async function runScript(cluster: Cluster, leader: Member, quotaBytes: number, end: AbortSignal): Promise<Actions> {
+  const run = (args: readonly string[], { endpoint }: Member): Promise<unknown> =>
+    cluster.etcdctl(['--command-timeout=60s', ...args], { endpoints: [endpoint], timeoutMs: 70_000 }).catch(() => undefined);
+  const actions = { compactions: 0, defragmentations: 0 };
   while (await sleep(SCRIPT_INTERVAL_MS, end)) {
     const { dbSize, revision } = await leader.status();
     if (dbSize < 0.8 * quotaBytes) continue;
-    const run = (args: readonly string[], { endpoint }: Member): Promise<unknown> =>
-      cluster.etcdctl(['--command-timeout=60s', ...args], { endpoints: [endpoint], timeoutMs: 70_000 }).catch(() => undefined);
     await run(['compact', '--physical', String(revision)], leader);
-    for (const member of await respondingAmong(cluster.members)) await run(['defrag'], member);
+    actions.compactions += 1;
+    for (const member of await respondingAmong(cluster.members)) {
+      await run(['defrag'], member);
+      actions.defragmentations += 1;
+    }
     await run(['alarm', 'disarm'], leader);
   }
+  return actions;
 }
 
 async function respondingAmong(members: readonly Member[]): Promise<Member[]> {
