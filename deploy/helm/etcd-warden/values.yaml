@@ -117,7 +117,7 @@ monitoring:
     # Scrape interval.
     interval: 30s
   prometheusRule:
-    # Creates the alerts in docs/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics.
+    # Creates the alerts in docs/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics 2.9 or newer.
     enabled: false
     # Labels that your Prometheus uses to select this resource.
     labels: {}
