@@ -15,6 +15,8 @@ import { planLeadershipSteps } from '../leadership/steps.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 
+const NO_LEADER = 'no leader';
+
 export const leadership: DoctorCheck = {
   name: 'leadership',
   async run(checkContext) {
@@ -32,6 +34,10 @@ export const leadership: DoctorCheck = {
         return { ...finding, evidence: [...(finding.evidence ?? []), ...(preVote ? [NO_PRE_VOTE] : [])], steps };
       }),
     );
+    // The `members` check reports the lost quorum. Without a leader, the absence of findings proves nothing here.
+    const isLeaderless = !view.quorum && leaderText(view) === NO_LEADER;
+    if (isLeaderless && findings.length === 0 && gaps.length === 0)
+      return reportOf('leadership', { measured: NO_LEADER, findings, gaps: [NO_LEADER] });
     return reportOf('leadership', { measured: measuredOf(view, evaluation), findings, gaps });
   },
 };
@@ -66,7 +72,7 @@ function changesText({ count, ms }: ElectionCount): string {
 
 function leaderText({ leader, members }: ClusterView): string {
   const found = members.find(({ id }) => id === leader);
-  return found === undefined ? 'no leader' : `${memberText(labelOf(found))} is the leader`;
+  return found === undefined ? NO_LEADER : `${memberText(labelOf(found))} is the leader`;
 }
 
 /** Unreachable members are reported by the `members` check. */
