@@ -54,7 +54,7 @@ export const realFiles: FileAccess = {
       const stat = statSync(path);
       return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
     } catch (error) {
-      return isErrno(error, 'ENOENT', 'ENOTDIR') ? undefined : { kind: 'unknown', error };
+      return isErrno(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG') ? undefined : { kind: 'unknown', error };
     }
   },
 };
@@ -62,6 +62,7 @@ export const realFiles: FileAccess = {
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   ENOTDIR: 'there is no such file',
+  ENAMETOOLONG: 'there is no such file',
   EACCES: 'this user has no permission to read the file',
   EPERM: 'this user has no permission to read the file',
   EISDIR: 'it is a directory',

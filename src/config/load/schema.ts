@@ -120,9 +120,9 @@ export function resolveSection(
   return entries;
 }
 
-/** Never show these values in errors. `user` may contain `user:password`. */
+/** Never show these values in errors. `user` may contain `user:password`, and an invalid path may be a pasted secret. */
 function hidden(option: Option): boolean {
-  return option.format === 'secret' || option.format === 'user';
+  return option.format === 'secret' || option.format === 'user' || option.format === 'file';
 }
 
 function describePath(path: string, origin: Origin): string {

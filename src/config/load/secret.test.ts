@@ -191,6 +191,26 @@ describe('a secret', () => {
     expect(identity.config.clusters['main']!.encryption.identity!.read()).toContain(KEY);
   });
 
+  test.each([
+    ['a password', 'hunter2'],
+    ['an access key that starts with a slash', `/hunter2${'A'.repeat(32)}`],
+    ['a key that is too long for a file name', `hunter2${'A'.repeat(300)}`],
+    ['a webhook', 'https://hooks.example.test/hunter2'],
+    ['a PEM key', '-----BEGIN PRIVATE KEY-----\nhunter2\n-----END PRIVATE KEY-----'],
+    ['JSON', '{"private_key": "hunter2"}'],
+  ])('in place of a path is not shown if it is %s', (_, text) => {
+    const value = JSON.stringify(text);
+    const certificate = write('cert', '');
+    for (const lines of [[`passwordFile: ${value}`], ['password: x', `tls: {certFile: ${certificate}, keyFile: ${value}}`]]) {
+      expect(() => load(lines)).toThrow(/(password|key)File/);
+      expect(() => load(lines)).not.toThrow(/hunter2/);
+    }
+  });
+
+  test.each(['./gone', 'gone.txt'])('in the missing file %s is reported with the full path', (name) => {
+    expect(() => load([`passwordFile: ${name}`])).toThrow(`file ${join(directory, name)} cannot be read`);
+  });
+
   test('in a file that other users can read causes a warning with the right command', () => {
     const path = write('pw', 'x', 0o644);
     expect(load([`passwordFile: ${path}`]).warnings).toEqual([

@@ -9,6 +9,7 @@ import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
 import type { SecretValidator } from '../formats/secret-validators.ts';
 import type { Origin } from '../options/option.ts';
+import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { Secret, SecretSource } from '../values.ts';
@@ -114,7 +115,8 @@ function find(request: SecretRequest, context: SecretContext): { secret: Secret;
   }
   if (path !== undefined && (text === undefined || rank(byFile.origin) > rank(direct.origin))) {
     if (context.check) warnWhenReadable(path, byFile.path, context);
-    return { secret: fileSecret(path, context.files), entry: byFile };
+    const hiddenOrigin = mayBePastedSecret(byFile, context.files) ? `${byFile.path} (${HIDDEN_PATH_NOTE})` : undefined;
+    return { secret: { ...fileSecret(path, context.files, hiddenOrigin), file: path }, entry: byFile };
   }
   if (text !== undefined) {
     const secret = reference(text, direct, context);

@@ -1,5 +1,6 @@
 /** One section of the configuration (the top level, a cluster or a store) while it is validated and converted. */
 import type { FormatName, Option, Use } from '../options/option.ts';
+import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
 import { type ConfigProblem, unreadable } from './problems.ts';
 import { setNested, type Entry } from './schema.ts';
 import { resolveSecret, type SecretContext } from './secret.ts';
@@ -96,7 +97,9 @@ export class Section {
     if (!check || typeof file !== 'string') return;
     const found = files.stat(file);
     const value = JSON.stringify(file);
-    if (found === undefined) this.problem(path, 'a readable file', { value, suggestion: 'there is no such file' });
+    if (mayBePastedSecret(this.entry(path), files))
+      this.problem(path, 'a readable file', { suggestion: `there is no such file (${HIDDEN_PATH_NOTE})` });
+    else if (found === undefined) this.problem(path, 'a readable file', { value, suggestion: 'there is no such file' });
     else if (found.kind === 'directory') this.problem(path, 'a readable file', { value, suggestion: 'it is a directory' });
     else if (found.kind === 'unknown') this.problem(path, 'a readable file', { value, ...unreadable(file, found.error) });
   }
