@@ -35,9 +35,9 @@ export const leadership: DoctorCheck = {
       }),
     );
     // The `members` check reports the lost quorum. Without a leader, the absence of findings proves nothing here.
-    const isLeaderless = !view.quorum && leaderText(view) === NO_LEADER;
-    if (isLeaderless && findings.length === 0 && gaps.length === 0)
-      return reportOf('leadership', { measured: NO_LEADER, findings, gaps: [NO_LEADER] });
+    const isLeaderless = !view.quorum && view.leader === undefined;
+    const wouldBeOk = findings.length === 0 && gaps.length === 0;
+    if (isLeaderless && wouldBeOk) return reportOf('leadership', { measured: NO_LEADER, findings, gaps: [NO_LEADER] });
     return reportOf('leadership', { measured: measuredOf(view, evaluation), findings, gaps });
   },
 };
