@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { clearanceToDelete } from '../../../test/support/backups/clearance.ts';
 import { keyOfData, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
+import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
+import { withOwner } from '../../catalog/generations/owner.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
 import { StoreFull } from '../../store/store-full.ts';
@@ -46,7 +48,7 @@ async function fullDisk(keepLast: number) {
     await afterListing?.();
     await freeUpSpace(store, full!, { stores: [store], catalog, cluster, neededBytes, context });
   };
-  return { store, ids, make: freeUp };
+  return { store, ids, make: freeUp, cluster, context };
 }
 
 function left(store: MemoryStore, ids: readonly string[]): number[] {
@@ -79,6 +81,18 @@ test('backups that retention keeps are never removed, and the error reports how 
   seedCheck([held.store], { id: held.ids[0]!, kind: 'hold' });
   await held.make(MIB);
   expect(left(held.store, held.ids)).toEqual([0, 2, 3]);
+});
+
+test('a rebuilt cluster that is not accepted names the backups of its predecessor as the cause, and not the rules', async () => {
+  const { store, ids, cluster, context } = await fullDisk(1);
+  seedBackup([store], { time: '2026-11-22T10:00:00.000Z', lineage: GENERATION_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc', stored });
+  const catalog = withOwner(await readCatalog([store], 'prod', context), GENERATION_TWO);
+  const request = { stores: [store], catalog, cluster, neededBytes: MIB, context };
+  await expect(freeUpSpace(store, new StoreFull('full', MIB), request)).rejects.toMatchObject({
+    code: 'disk-full',
+    message: expect.stringContaining('may belong to another cluster of this name are kept (see accept-cluster and release)'),
+  });
+  expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });
 
 test('nothing is removed if the newest verified backup cannot be re-verified', async () => {

@@ -70,9 +70,12 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
   throw storeFullError(store, latest, whyNothingIsLeft(store, clearance, cluster), request);
 }
 
-function whyNothingIsLeft(store: Store, { catalog: { owner } }: Clearance, { retention }: ClusterConfig): string {
+function whyNothingIsLeft(store: Store, clearance: Clearance, { retention }: ClusterConfig): string {
+  const { owner, backups } = clearance.catalog;
   if (owner.kind === 'stranger') return `its backups belong to another cluster (${owner.reason})`;
   if (isEmptyPolicy(policyOn(retention, store.name))) return 'no retention rule allows removing a backup';
+  const hasForeign = backups.some(({ id, copies }) => copies.some((copy) => copy.store === store.name) && !clearance.coversBackup(id));
+  if (hasForeign) return 'backups that may belong to another cluster of this name are kept (see accept-cluster and release)';
   return 'the retention rules keep all remaining backups';
 }
 
