@@ -177,7 +177,7 @@ async function write(leader: Member, load: Load, written: Written[], end: AbortS
 }
 
 /** @returns the revision of the write, or undefined if it failed for any reason */
-async function put(leader: Member, key: string, value: Uint8Array): Promise<bigint | undefined> {
+async function put(leader: Member, key: string, value: Buffer): Promise<bigint | undefined> {
   try {
     const reply = await leader.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, value]), { timeoutMs: 60_000 });
     return integer(messages(reply, 1)[0]!, 3);
