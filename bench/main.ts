@@ -154,5 +154,7 @@ if (bench === undefined || positionals.length > 1) {
 } else {
   // Test nodes install their own build, and the simulation runs the source.
   if (!values['skip-build'] && !['recover', 'damage'].includes(positionals[0]!)) await buildWarden();
-  process.exitCode = (await bench()) ? 0 : 1;
+  const isWithinLimits = await bench();
+  // As the CLI does: after long runs, Node's own teardown can spin without end.
+  process.exit(isWithinLimits ? 0 : 1);
 }

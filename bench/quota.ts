@@ -56,7 +56,7 @@ type Keeper = (typeof KEEPERS)[number];
 interface Writes {
   readonly sent: number;
   readonly refused: number;
-  /** The longest time from the first attempt of a write until etcd accepted one. The writer's own rests do not count. */
+  /** The longest time from the first attempt of a write until etcd accepted one. A rest counts only after a refusal. */
   readonly longestGapMs: number;
   /** The run ended during the longest gap. */
   readonly isGapOpen: boolean;
