@@ -58,7 +58,7 @@ async function startSlowBackup(...more: string[]): Promise<RunningWarden> {
 
 describe('from backup to delete', () => {
   test('without a configuration file, each command does what its help describes', async () => {
-    const taken = await runWarden(backupArgs('--label', 'by-hand'));
+    const taken = await runWarden(backupArgs('--label', 'by-hand', '--quiet'));
     expect(taken).toMatchObject({ code: 0, stderr: '' });
     // On /dev/shm, the command also warns that the store shares a device with etcd.
     expect(taken.stdout).toMatch(
@@ -69,13 +69,13 @@ describe('from backup to delete', () => {
     const from = ['--from', store];
     expect((await runWarden(['list', ...from])).stdout).toMatch(new RegExp(`^ID .*\\n${id} .* complete +local +proved .*by-hand\\n$`));
     expect((await runWarden(['verify', ...from])).stdout).toMatch(new RegExp(`${id} +local +proved +ok`));
-    const status = await runWarden(['status', '--endpoints', cluster.endpoints.join(','), ...from]);
+    const status = await runWarden(['status', '--endpoints', cluster.endpoints.join(','), ...from, '--quiet']);
     expect(status).toMatchObject({ code: 0, stderr: '' });
     expect(status.stdout).toMatch(
       /^cluster default \([\da-f]+\): has quorum, leader m1, term \d+, etcd 3\.\d+\.\d+\nMEMBER .*\nm1 .* leader [^]*\n\nnewest verified backup: /,
     );
     expect(status.stdout).toContain(`${id}, `);
-    const copied = await runWarden(['copy', id.slice(0, 18), '--from', store, '--to', join(directory, 'other')]);
+    const copied = await runWarden(['copy', id.slice(0, 18), '--from', store, '--to', join(directory, 'other'), '--quiet']);
     expect(copied).toMatchObject({ code: 0, stderr: '' });
     expect(listFiles(join(directory, 'other')).filter((name) => name.startsWith('default/'))).toEqual([
       `default/${id}.db.zst`,

@@ -75,7 +75,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     const taken = await warden('backup', '--endpoints', cluster.endpoints.join(','), '--to', store);
     expect(taken.code).toBe(0);
     const file = join(directory, 'snapshot.db');
-    const exported = await warden('export', 'latest', file, '--from', store);
+    const exported = await warden('export', 'latest', file, '--from', store, '--quiet');
     expect(exported).toMatchObject({ code: 0, stderr: '' });
     expect(statSync(file).mode & 0o777).toBe(0o600);
     const [manifest] = manifests();

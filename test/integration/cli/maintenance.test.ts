@@ -204,7 +204,7 @@ describe('three members', () => {
   });
 
   test('works with the etcdctl environment variables, without a configuration file or a store', async () => {
-    const result = await runWarden(['defrag', '--dry-run', '--json'], { env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]! } });
+    const result = await runWarden(['defrag', '--dry-run', '--json', '--quiet'], { env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]! } });
     expect({ code: result.code, stderr: result.stderr }).toEqual({ code: 0, stderr: '' });
     expect(
       result

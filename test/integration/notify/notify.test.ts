@@ -94,7 +94,16 @@ describe('notify test', () => {
 describe('one backup', () => {
   const backup = (endpoints: string, env: Record<string, string> = {}) =>
     runWarden(
-      ['backup', '--endpoints', endpoints, '--to', join(directory, 'store'), '--metrics-file', join(directory, 'textfile/warden.prom')],
+      [
+        'backup',
+        '--quiet',
+        '--endpoints',
+        endpoints,
+        '--to',
+        join(directory, 'store'),
+        '--metrics-file',
+        join(directory, 'textfile/warden.prom'),
+      ],
       {
         env,
       },
@@ -139,7 +148,7 @@ describe('one backup', () => {
     expect(JSON.stringify(receiver.heard[0])).toContain('is a file, not a directory');
 
     rmSync(store);
-    expect(await runWarden(args, { env })).toMatchObject({ code: 0, stderr: '' });
+    expect(await runWarden([...args, '--quiet'], { env })).toMatchObject({ code: 0, stderr: '' });
     expect(receiver.heard).toHaveLength(2);
     expect(JSON.stringify(receiver.heard[1])).toMatch(/resolved/i);
   });
