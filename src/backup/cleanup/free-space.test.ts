@@ -91,6 +91,7 @@ test('a rebuilt cluster that is not accepted names the backups of its predecesso
   await expect(freeUpSpace(store, new StoreFull('full', MIB), request)).rejects.toMatchObject({
     code: 'disk-full',
     message: expect.stringContaining('may belong to another cluster of this name are kept (see accept-cluster and release)'),
+    hint: 'enlarge the disk or the quota',
   });
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });
@@ -102,6 +103,7 @@ test('nothing is removed if the newest verified backup cannot be re-verified', a
   await expect(freeUp(MIB)).rejects.toMatchObject({
     code: 'disk-full',
     message: expect.stringContaining(`nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`),
+    hint: 'enlarge the disk or the quota',
   });
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

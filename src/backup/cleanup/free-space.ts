@@ -39,6 +39,16 @@ interface Expendable extends RetentionVerdict {
   readonly clearance: Clearance;
 }
 
+/** Why no more backups can be removed, and what to do. */
+interface Obstacle {
+  readonly reason: string;
+  readonly hint: string;
+}
+
+const ENLARGE = 'enlarge the disk or the quota';
+/** Only for a store whose rules are the obstacle. Otherwise, stricter rules would lose backups and leave the cause. */
+const ENLARGE_OR_KEEP_FEWER = `the store needs space for one more backup than the retention rules keep: ${ENLARGE}, or keep fewer backups`;
+
 /** A quota does not tell how much is missing, and the next backup may be larger than the last. */
 const QUOTA_SLACK = 1.25;
 
@@ -70,13 +80,15 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
   throw storeFullError(store, latest, whyNothingIsLeft(store, clearance, cluster), request);
 }
 
-function whyNothingIsLeft(store: Store, clearance: Clearance, { retention }: ClusterConfig): string {
+function whyNothingIsLeft(store: Store, clearance: Clearance, { retention }: ClusterConfig): Obstacle {
   const { owner, backups } = clearance.catalog;
-  if (owner.kind === 'stranger') return `its backups belong to another cluster (${owner.reason})`;
-  if (isEmptyPolicy(policyOn(retention, store.name))) return 'no retention rule allows removing a backup';
+  if (owner.kind === 'stranger') return { reason: `its backups belong to another cluster (${owner.reason})`, hint: ENLARGE };
+  if (isEmptyPolicy(policyOn(retention, store.name)))
+    return { reason: 'no retention rule allows removing a backup', hint: ENLARGE_OR_KEEP_FEWER };
   const hasForeign = backups.some(({ id, copies }) => copies.some((copy) => copy.store === store.name) && !clearance.coversBackup(id));
-  if (hasForeign) return 'backups that may belong to another cluster of this name are kept (see accept-cluster and release)';
-  return 'the retention rules keep all remaining backups';
+  if (hasForeign)
+    return { reason: 'backups that may belong to another cluster of this name are kept (see accept-cluster and release)', hint: ENLARGE };
+  return { reason: 'the retention rules keep all remaining backups', hint: ENLARGE_OR_KEEP_FEWER };
 }
 
 /**
@@ -162,20 +174,19 @@ async function requireIntact(id: string, store: Store, full: StoreFull, request:
   const { catalog, cluster, context } = request;
   const backup = catalog.backups.find((each) => each.id === id)!;
   const { outcome, reason } = await verifyCopy(backup, store, 'content', await loadIdentities(cluster), context);
-  if (outcome !== 'ok')
-    throw storeFullError(
-      store,
-      full,
-      `nothing was removed, because the newest verified backup ${id} could not be re-verified: ${reason}`,
-      request,
-    );
+  if (outcome === 'ok') return;
+  const unproven = `nothing was removed, because the newest verified backup ${id} could not be re-verified: ${reason}`;
+  throw storeFullError(store, full, { reason: unproven, hint: ENLARGE }, request);
 }
 
-function storeFullError(store: Store, cause: StoreFull, why: string, { copyOf = 'the next backup' }: FreeSpaceRequest): StoreFull {
+function storeFullError(
+  store: Store,
+  cause: StoreFull,
+  { reason, hint }: Obstacle,
+  { copyOf = 'the next backup' }: FreeSpaceRequest,
+): StoreFull {
   const missing = cause.missingBytes === undefined ? cause.message : `another ${formatBytes(cause.missingBytes)} is needed`;
   const limit = cause.limit === undefined ? '' : ` (${cause.limit})`;
-  return new StoreFull(`${store.location} does not have enough space for ${copyOf}: ${missing}${limit}, and ${why}`, cause.missingBytes, {
-    hint: 'the store needs space for one more backup than the retention rules keep: enlarge the disk or the quota, or keep fewer backups',
-    cause,
-  });
+  const message = `${store.location} does not have enough space for ${copyOf}: ${missing}${limit}, and ${reason}`;
+  return new StoreFull(message, cause.missingBytes, { hint, cause });
 }
