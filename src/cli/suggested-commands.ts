@@ -13,11 +13,10 @@ import { flagOf } from './options.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
 
-/** These commands do not connect to etcd. */
-const STORES_ONLY =
-  'accept-cluster accept-store copy delete diff dismiss drill export get history hold import keys list prune release show sign verify'.split(
-    ' ',
-  );
+/** These commands do not need etcd. `accept-cluster` and `prune` do: the endpoints tell them which cluster is meant. */
+const STORES_ONLY = 'accept-store copy delete diff dismiss drill export get history hold import keys list release show sign verify'.split(
+  ' ',
+);
 
 const ETCD_CONNECTION_FLAGS =
   'endpoints discover cacert cert key tls-server-name insecure-skip-tls-verify user password-file metrics-url quota'.split(' ');
