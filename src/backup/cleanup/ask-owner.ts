@@ -68,7 +68,8 @@ export function refuseStranger({ catalog: { owner, cluster } }: Clearance, conte
   const detail = owner.evidence === 'refusal' ? `, or delete ${refusalsPath(context, cluster)}` : ` instead of ${endpoints}`;
   // Accepting comes last, because it would hand the other cluster's backups to these rules.
   const advice = [
-    'give this cluster a name of its own, with --cluster or under `clusters` in the configuration file',
+    'if this cluster has lost its data, `etcd-warden doctor` shows how to get it back',
+    'If it is a different cluster, give it a name of its own, with --cluster or under `clusters` in the configuration file',
     `To prune for the other cluster, use its endpoints${detail}`,
     'Only if this cluster was rebuilt or restored to replace it, add --accept-cluster to its backup',
   ];

@@ -90,8 +90,8 @@ test('a rebuilt cluster that is not accepted names the backups of its predecesso
   const request = { stores: [store], catalog, cluster, neededBytes: MIB, context };
   await expect(freeUpSpace(store, new StoreFull('full', MIB), request)).rejects.toMatchObject({
     code: 'disk-full',
-    message: expect.stringContaining('may belong to another cluster of this name are kept (see accept-cluster and release)'),
-    hint: 'enlarge the disk or the quota',
+    message: expect.stringMatching(/the backups of an earlier or another cluster of this name are kept$/),
+    hint: expect.stringMatching(/^enlarge the disk or the quota\. If the cluster has lost its data.*accept-cluster.*prune`$/),
   });
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

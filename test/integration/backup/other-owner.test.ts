@@ -186,13 +186,16 @@ test('no automatic removal touches backups that evidently have another owner, an
   });
 });
 
-test('a refused prune first advises a name of its own, however the store is spelled, and that advice works', async () => {
+test('a refused prune advises a name of its own before accepting, however the store is spelled, and that advice works', async () => {
   const host = new Host(copyOfProductionStore(), strangers['another ID']);
   expect((await host.backUp()).code).toBe(14);
   const link = join(host.stateDir, 'link');
   symlinkSync(host.store, link);
   const refused = await host.run('prune', '--from', link, '--keep-last', '1');
-  expect([refused.code, textOf(refused)]).toEqual([14, expect.stringMatching(/was refused.*a name of its own.*accept-cluster/)]);
+  expect([refused.code, textOf(refused)]).toEqual([
+    14,
+    expect.stringMatching(/was refused.*lost its data.*a name of its own.*accept-cluster/),
+  ]);
 
   expect((await host.backUp('--cluster', 'test')).code).toBe(0);
   expect((await host.prune('--cluster', 'test')).code).toBe(0);
@@ -219,6 +222,21 @@ test("after accept-cluster on another host, a rebuilt cluster prunes its predece
   expect(manifestsIn(rebuilt.store)).toHaveLength(3);
   expect((await rebuilt.prune('--endpoints', rebuilt.endpoints, '--keep-last', '2')).code).toBe(0);
   expect(manifestsIn(rebuilt.store)).toHaveLength(2);
+});
+
+test('if the first backup of a rebuilt cluster does not fit, the advised commands reach that cluster and make room', async () => {
+  const rebuilt = new Host(copyOfProductionStore(), strangers['another ID']);
+  // With a single store, the headroom of a first backup is not checked in advance.
+  const full = await rebuilt.backUp('--accept-cluster', '--disk-headroom', FULL_DISK, '--to', copyOfProductionStore());
+  const advised = Array.from(textOf(full).matchAll(/`etcd-warden ([^`]+)`/g), ([, line]) => line!.split(' '));
+  expect(advised.map(([name]) => name)).toEqual(['doctor', 'accept-cluster', 'prune']);
+  expect(manifestsIn(rebuilt.store)).toHaveLength(4);
+
+  const [, accept, prune] = advised;
+  expect((await rebuilt.run(...prune!, '--keep-last', '1')).code).toBe(14);
+  expect((await rebuilt.run(...accept!)).code).toBe(0);
+  expect((await rebuilt.run(...prune!, '--keep-last', '1')).code).toBe(0);
+  expect(manifestsIn(rebuilt.store)).toHaveLength(1);
 });
 
 test('prune warns if etcd rejects the check of the owner, but not if etcd is down', async () => {
