@@ -19,7 +19,7 @@ test.each([
   ['`etcd-warden get latest a --put`', `\`etcd-warden get latest a --put ${STORES} ${ETCD}\``],
   ['`etcd-warden diff latest live`', `\`etcd-warden diff latest live ${STORES} ${ETCD}\``],
   ['`etcd-warden status` shows more', `\`etcd-warden status ${STORES} ${ETCD}\` shows more`],
-  ['`etcd-warden accept-cluster`', `\`etcd-warden accept-cluster ${STORES} ${ETCD}\``],
+  ['`etcd-warden accept-cluster`', `\`etcd-warden accept-cluster ${STORES}\``],
   ['`etcd-warden prune`', `\`etcd-warden prune ${STORES} ${ETCD}\``],
   ['run `etcd-warden verify 2026 --from /mnt`', undefined],
   ['let no client in before `etcd-warden restore --check` succeeds', undefined],
@@ -76,7 +76,7 @@ test('each command gets only the etcd and store flags that it uses', async () =>
   for (const { name, load } of COMMANDS) {
     const { uses } = (await load()).definition;
     // These also query etcd: for the old members, the live keys, or the owner of the backups.
-    if (uses === undefined || ['restore', 'recover', 'changes', 'accept-cluster', 'prune'].includes(name)) continue;
+    if (uses === undefined || ['restore', 'recover', 'changes', 'prune'].includes(name)) continue;
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
     expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);
   }

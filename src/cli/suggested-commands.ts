@@ -13,10 +13,12 @@ import { flagOf } from './options.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
 
-/** These commands do not need etcd. `accept-cluster` and `prune` do: the endpoints tell them which cluster is meant. */
-const STORES_ONLY = 'accept-store copy delete diff dismiss drill export get history hold import keys list release show sign verify'.split(
-  ' ',
-);
+/**
+ * These commands inherit no connection to etcd. `prune` needs it to check the owner of the backups. `accept-cluster`
+ * must not get it, because a message often means another cluster than the one at the current endpoints.
+ */
+const STORES_ONLY =
+  'accept-cluster accept-store copy delete diff dismiss drill export get history hold import keys list release show sign verify'.split(' ');
 
 const ETCD_CONNECTION_FLAGS =
   'endpoints discover cacert cert key tls-server-name insecure-skip-tls-verify user password-file metrics-url quota'.split(' ');
