@@ -91,7 +91,7 @@ test('a rebuilt cluster that is not accepted names the backups of its predecesso
   await expect(freeUpSpace(store, new StoreFull('full', MIB), request)).rejects.toMatchObject({
     code: 'disk-full',
     message: expect.stringMatching(/the backups of an earlier or another cluster of this name are kept$/),
-    hint: expect.stringMatching(/^enlarge the disk or the quota\. If the cluster has lost its data.*accept-cluster.*prune`$/),
+    hint: expect.stringMatching(/^enlarge the disk or the quota\. If the cluster has lost its data, `etcd-warden doctor`[^`]+$/),
   });
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

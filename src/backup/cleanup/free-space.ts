@@ -48,11 +48,11 @@ interface Obstacle {
 const ENLARGE = 'enlarge the disk or the quota';
 /** Only for a store whose rules are the obstacle. Otherwise, stricter rules would lose backups and leave the cause. */
 const ENLARGE_OR_KEEP_FEWER = `the store needs space for one more backup than the retention rules keep: ${ENLARGE}, or keep fewer backups`;
-/** `prune` is needed, because a backup that opens a generation removes nothing, even if the cluster is accepted. */
-const ENLARGE_OR_ACCEPT = [
+/** Suggests no command that hands the backups to these rules, because they may be all that is left of a wiped cluster. */
+const ENLARGE_OR_RECOVER = [
   ENLARGE,
   'If the cluster has lost its data, `etcd-warden doctor` shows how to get it back',
-  'Only if you have rebuilt it, run `etcd-warden accept-cluster`, and then `etcd-warden prune`',
+  'If you have rebuilt it, see "Full disk" in docs/backups.md',
 ].join('. ');
 
 /** A quota does not tell how much is missing, and the next backup may be larger than the last. */
@@ -92,7 +92,7 @@ function whyNothingIsLeft(store: Store, clearance: Clearance, { retention }: Clu
   if (isEmptyPolicy(policyOn(retention, store.name)))
     return { reason: 'no retention rule allows removing a backup', hint: ENLARGE_OR_KEEP_FEWER };
   const hasForeign = backups.some(({ id, copies }) => copies.some((copy) => copy.store === store.name) && !clearance.coversBackup(id));
-  if (hasForeign) return { reason: 'the backups of an earlier or another cluster of this name are kept', hint: ENLARGE_OR_ACCEPT };
+  if (hasForeign) return { reason: 'the backups of an earlier or another cluster of this name are kept', hint: ENLARGE_OR_RECOVER };
   return { reason: 'the retention rules keep all remaining backups', hint: ENLARGE_OR_KEEP_FEWER };
 }
 

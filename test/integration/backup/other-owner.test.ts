@@ -224,18 +224,15 @@ test("after accept-cluster on another host, a rebuilt cluster prunes its predece
   expect(manifestsIn(rebuilt.store)).toHaveLength(2);
 });
 
-test('if the first backup of a rebuilt cluster does not fit, the advised commands reach that cluster and make room', async () => {
+test('a rebuilt cluster removes nothing for a first backup that does not fit, but accept-cluster and prune make room', async () => {
   const rebuilt = new Host(copyOfProductionStore(), strangers['another ID']);
   // With a single store, the headroom of a first backup is not checked in advance.
   const full = await rebuilt.backUp('--accept-cluster', '--disk-headroom', FULL_DISK, '--to', copyOfProductionStore());
-  const advised = Array.from(textOf(full).matchAll(/`etcd-warden ([^`]+)`/g), ([, line]) => line!.split(' '));
-  expect(advised.map(([name]) => name)).toEqual(['doctor', 'accept-cluster', 'prune']);
+  expect(textOf(full)).toMatch(/earlier or another cluster of this name are kept.*lost its data, `etcd-warden doctor /);
   expect(manifestsIn(rebuilt.store)).toHaveLength(4);
 
-  const [, accept, prune] = advised;
-  expect((await rebuilt.run(...prune!, '--keep-last', '1')).code).toBe(14);
-  expect((await rebuilt.run(...accept!)).code).toBe(0);
-  expect((await rebuilt.run(...prune!, '--keep-last', '1')).code).toBe(0);
+  expect((await rebuilt.run('accept-cluster', '--from', rebuilt.store, '--endpoints', rebuilt.endpoints)).code).toBe(0);
+  expect((await rebuilt.prune('--endpoints', rebuilt.endpoints)).code).toBe(0);
   expect(manifestsIn(rebuilt.store)).toHaveLength(1);
 });
 
