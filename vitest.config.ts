@@ -15,6 +15,8 @@ const REPORT = process.env['ETCD_WARDEN_REPORT'];
 const PROGRESS = process.env['ETCD_WARDEN_SUITE'] === 'quick' ? ['minimal'] : ['default', new DurationReporter()];
 /** The first test that runs a command also compiles its modules, which can take 15 seconds on a busy host. */
 const UNIT_TIMEOUT_MS = 60_000;
+/** By default, `expect.poll` gives up after a second, and a busy host can pause a process for that long. */
+const PATIENT_POLL = { poll: { timeout: 20_000 } };
 const SEEDS = ['test/support/setup/seeds.ts'];
 const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
@@ -41,6 +43,7 @@ export default defineConfig({
           // third of the time.
           isolate: false,
           testTimeout: UNIT_TIMEOUT_MS,
+          expect: PATIENT_POLL,
         },
       },
       { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: UNIT_TIMEOUT_MS } },
@@ -72,6 +75,7 @@ export default defineConfig({
           testTimeout: 300_000,
           hookTimeout: 300_000,
           teardownTimeout: 30_000,
+          expect: PATIENT_POLL,
         },
       },
     ],

@@ -1,7 +1,9 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isAccepted } from './generations/states.ts';
 import { describe, expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { GENERATION_ONE, GENERATION_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
+import { manualClock } from '../../test/support/manual-clock.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
@@ -106,13 +108,17 @@ describe('the catalog', () => {
     for (const store of [quick, large])
       for (const day of ['20', '21', '22', '23']) seedBackup([store], { time: `2026-11-${day}T10:00:00.000Z` });
     const get = large.get.bind(large);
+    const clock = manualClock();
     let hangs = false;
+    let requests = 0;
+    // The four manifests arrive 20 ms apart. Each gap is below the timeout, and their sum is above it.
     large.get = async (...args) => {
-      await new Promise((resolve) => setTimeout(resolve, hangs ? 60_000 : 100).unref());
-      return get(...args);
+      await sleep(++requests * 20);
+      clock.advance(20);
+      return hangs ? new Promise(() => {}) : get(...args);
     };
     const unreachable = async (): Promise<unknown> =>
-      (await readCatalog([quick, large], 'prod', { signal, timeoutMs: 600 })).unreachable.map(({ store }) => store);
+      (await readCatalog([quick, large], 'prod', { signal, timeoutMs: 30 })).unreachable.map(({ store }) => store);
     expect(await unreachable()).toEqual([]);
     hangs = true;
     expect(await unreachable()).toEqual(['large']);

@@ -16,6 +16,7 @@ import {
   inventoryResult,
 } from '../../test/support/daemon-fakes.ts';
 import { viewOfStatuses } from '../../test/support/etcd/membership.ts';
+import { freePorts } from '../../test/support/network/ports.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { MemberStatus } from '../etcd/types.ts';
@@ -435,7 +436,7 @@ describe('the daemon', () => {
 
   test('serves the API, which refuses backups during shutdown', async () => {
     const token = { origin: 'test', read: () => 'let-me-in' };
-    const port = await freePort();
+    const [port] = await freePorts(1);
     const config = daemonConfig(directory, undefined, {
       api: { listen: `127.0.0.1:${port}`, token, certFile: undefined, keyFile: undefined, hosts: [] },
     });
@@ -483,15 +484,6 @@ function memberStatus(noSpace: boolean): MemberStatus {
     alarms: noSpace ? [{ type: 'NOSPACE', memberId: 7n }] : [],
     latencyMs: 1,
   };
-}
-
-async function freePort(): Promise<number> {
-  const { createServer } = await import('node:net');
-  const server = createServer().listen(0, '127.0.0.1');
-  await new Promise((resolve) => server.once('listening', resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 function fail(code: ConstructorParameters<typeof WardenError>[0]): never {

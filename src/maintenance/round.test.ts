@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
 import { compactRequest, DISARM, fullCluster, MIB, ROUTINE, POLICY } from '../../test/support/maintenance/planner.ts';
 import { simulatedCluster, type SimulatedCluster } from '../../test/support/maintenance/simulated-cluster.ts';
+import { manualClock } from '../../test/support/manual-clock.ts';
 import { runRound } from './round.ts';
 import type { StepTimings } from './steps/step-context.ts';
 import type { ActionResult } from './types.ts';
@@ -42,7 +43,8 @@ describe.concurrent('a successful round', () => {
     expect(fake.notes).toEqual([]);
   });
 
-  test('waits between two members, and probes the cluster again afterwards', async () => {
+  test('waits between two members, and probes the cluster again afterwards', { concurrent: false }, async () => {
+    manualClock({ msPerRead: 10 });
     const fake = simulatedCluster();
     const round = fake.round({ policy: { settleMs: 200 } });
     fake.onDefrag = async (_, succeed) => {
@@ -562,36 +564,42 @@ describe.concurrent('NOSPACE recovery', () => {
     expect(probes).toBeGreaterThan(4);
   });
 
-  test('waits for a member that another process is defragmenting, probes again, and continues with the next member', async () => {
-    for (const metrics of [true, false]) {
-      const fake = noSpaceCluster();
-      const { gauges } = fake.state.members[0]!;
-      if (!metrics) for (const id of ['1a', '2a', '3a']) fake.change(id, { gauges: undefined });
-      let probes = 0;
-      // The other process starts after this round has chosen the same member.
-      fake.onStatus = (id) => {
-        if (probes > 0 || id !== '2a') return;
-        probes = 1;
-        fake.change('2a', {
-          reachable: false,
-          silent: true,
-          readMs: undefined,
-          gauges: metrics ? { ...gauges!, defragInflight: true } : undefined,
+  test(
+    'waits for a member that another process is defragmenting, probes again, and continues with the next member',
+    { concurrent: false },
+    async () => {
+      const clock = manualClock();
+      for (const metrics of [true, false]) {
+        const fake = noSpaceCluster();
+        const { gauges } = fake.state.members[0]!;
+        if (!metrics) for (const id of ['1a', '2a', '3a']) fake.change(id, { gauges: undefined });
+        let probes = 0;
+        // The other process starts after this round has chosen the same member.
+        fake.onStatus = (id) => {
+          if (probes > 0 || id !== '2a') return;
+          probes = 1;
+          fake.change('2a', {
+            reachable: false,
+            silent: true,
+            readMs: undefined,
+            gauges: metrics ? { ...gauges!, defragInflight: true } : undefined,
+          });
+          throw new WardenError('timeout', 'Status timed out');
+        };
+        fake.onProbe = () => {
+          clock.advance(1);
+          if (probes > 0 && ++probes === 30)
+            fake.change('2a', { reachable: true, silent: false, readMs: 2, dbSize: 100_000, gauges: metrics ? gauges : undefined });
+        };
+        expect(await runRound(fake.round({ pace: { obstacleTimeoutMs: 5, pollMs: 2 } }))).toMatchObject({
+          outcome: 'done',
+          failure: undefined,
         });
-        throw new WardenError('timeout', 'Status timed out');
-      };
-      fake.onProbe = () => {
-        if (probes > 0 && ++probes === 30)
-          fake.change('2a', { reachable: true, silent: false, readMs: 2, dbSize: 100_000, gauges: metrics ? gauges : undefined });
-      };
-      expect(await runRound(fake.round({ pace: { obstacleTimeoutMs: 5, pollMs: 2 } }))).toMatchObject({
-        outcome: 'done',
-        failure: undefined,
-      });
-      expect(defragsOf(fake)).toEqual(['defrag 3a', 'defrag 1a']);
-      expect(probes).toBeGreaterThan(29);
-    }
-  });
+        expect(defragsOf(fake)).toEqual(['defrag 3a', 'defrag 1a']);
+        expect(probes).toBeGreaterThan(29);
+      }
+    },
+  );
 
   test('continues if another process has just transferred leadership, and ends when that process has disarmed NOSPACE', async () => {
     const fake = noSpaceCluster();
@@ -684,10 +692,8 @@ test.each([
   const fake = simulatedCluster(3, { each: (number) => ({ version, dbSize: 20 * MIB, dbSizeInUse: number === 2 ? 100_000 : 20 * MIB }) });
   const { gauges } = fake.state.members[0]!;
   // Time passes only with the reads, so a busy host cannot add a pause.
-  let nowMs = 0;
-  fake.onRead = () => void (nowMs += 200);
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-  onTestFinished(() => clock.mockRestore());
+  const clock = manualClock();
+  fake.onRead = () => clock.advance(200);
   fake.onDefrag = async (id, succeed) => {
     fake.change(id, { gauges: defragInflight === undefined ? undefined : { ...gauges!, defragInflight } });
     while (performance.now() < 3_000) await sleep(1);

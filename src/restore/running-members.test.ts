@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer as createTcp, type AddressInfo, type Server } from 'node:net';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createCa } from '../../test/support/network/certificates.ts';
 import { newCluster, parseInitialCluster } from './build/identity.ts';
 import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/cluster/address-probes.ts';
@@ -158,8 +158,14 @@ describe('probing', () => {
     expect(await probe(`https://${notEtcd}`)).toMatchObject({ clusterId: undefined });
     const hanging = await listen(createTcp((socket) => socket.destroy()));
     expect(await probe(`http://${hanging}`)).toMatchObject({ clusterId: undefined });
-    const unresponsive = await listen(createTcp((socket) => socket.on('error', () => undefined).resume()));
+    // The time runs out once the request has arrived, however long connecting takes.
+    const deadline = new AbortController();
+    const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(deadline.signal);
+    onTestFinished(() => timeout.mockRestore());
+    const expire = () => deadline.abort(new DOMException('timed out', 'TimeoutError'));
+    const unresponsive = await listen(createTcp((socket) => socket.on('error', () => undefined).on('data', expire)));
     expect(await probe(`http://${unresponsive}`, 100)).toMatchObject({ why: 'no response within 100 ms' });
+    expect(timeout).toHaveBeenCalledExactlyOnceWith(100);
   });
 
   test('members that have published their client URLs count as started', async () => {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { seededBytes } from '../../../test/support/backups/manifests.ts';
+import { manualClock } from '../../../test/support/manual-clock.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { encodeManifest } from '../../format/manifest.ts';
 import { holdBackup } from './hold.ts';
@@ -19,6 +20,7 @@ test('a hold fails if the backup was removed before the hold was written', async
 });
 
 test('a hold waits for a removal that puts the manifest back', async () => {
+  manualClock();
   const store = memoryStore('local');
   const manifest = seedBackup([store]);
   store.objects.delete(keyOfManifest(manifest));

@@ -20,7 +20,7 @@ test('a response without a cluster ID is attributed to a proxy, not to a differe
   await once(server, 'listening');
   onTestFinished(() => void server.close());
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const access = accessOf({ ...clusterConfig(), endpoints: [endpoint] });
+  const access = accessOf(clusterConfig({ endpoints: [endpoint], dialTimeoutMs: 10_000, requestTimeoutMs: 10_000 }));
   const responses: unknown[] = [];
   const onResponse = (response: unknown): void => void responses.push(response);
   const options = { endpoint, from: 1n, signal: AbortSignal.timeout(10_000), onResponse, progressIntervalMs: 5_000 };

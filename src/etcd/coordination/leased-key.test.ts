@@ -1,4 +1,5 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import { manualClock } from '../../../test/support/manual-clock.ts';
 import { describeHolder, LeasedKey } from './leased-key.ts';
 
 test('a holder is described without its random suffixes', () => {
@@ -8,12 +9,10 @@ test('a holder is described without its random suffixes', () => {
 });
 
 test('a holder is alive if its renewals make every poll show the same TTL', async () => {
-  let nowMs = 0;
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-  onTestFinished(() => clock.mockRestore());
+  const clock = manualClock();
   const client = {
     async run(what: string) {
-      nowMs += 5_000;
+      clock.advance(5_000);
       return what.startsWith('reading') ? { lease: 7n } : 2;
     },
   };

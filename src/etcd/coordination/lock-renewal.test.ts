@@ -21,7 +21,8 @@ function keyWithOneTimeout(): { readonly key: LeasedKey; readonly wasLate: Promi
         return 'renewed';
       }
       await new Promise((done) => setTimeout(done, PERIOD_MS));
-      setTimeout(() => resolve(true), PERIOD_MS / 2);
+      // This timer starts after the one for the next renewal, so a pause of the process cannot make it fire first.
+      setImmediate(() => setTimeout(() => resolve(true), PERIOD_MS / 2));
       return 'unclear';
     },
     release: () => Promise.resolve(),

@@ -1,5 +1,6 @@
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
+import { manualClock } from '../../../test/support/manual-clock.ts';
 import { troubled } from '../../../test/support/page-models.ts';
 import { acceptedHosts, probeRoutes } from '../routes.ts';
 import type { ReadyReport } from '../types.ts';
@@ -96,7 +97,11 @@ test.each([true, false])('/readyz keeps its status code, codes and clusters for 
 });
 
 test('requests within a second share one page', async () => {
+  const clock = manualClock();
   const { get, made: renderCount } = routes();
   await Promise.all(Array.from({ length: 50 }, () => get()));
   expect(renderCount()).toBe(1);
+  clock.advance(1_001);
+  await get();
+  expect(renderCount()).toBe(2);
 });

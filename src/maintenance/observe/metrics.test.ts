@@ -112,9 +112,9 @@ describe("fetching a member's metrics", () => {
       endpoints: [endpoint],
       user: 'somebody',
       password: () => 'secret',
-      requestTimeoutMs: 1_000,
-      dialTimeoutMs: 1_000,
-      streamIdleTimeoutMs: 1_000,
+      requestTimeoutMs: 10_000,
+      dialTimeoutMs: 10_000,
+      streamIdleTimeoutMs: 10_000,
       discover: false,
     };
     return { endpoint, reader: openMetrics(access, { url: undefined, caFile: undefined, certFile: undefined, keyFile: undefined }) };

@@ -116,7 +116,7 @@ describe('a store that could not accept the backup at first', () => {
       stopSignal: over.signal,
       pauseMs: 10,
     });
-    await vi.waitFor(() => expect(a.calls).toEqual(['check 7', 'check 7']), { interval: 1 });
+    await vi.waitFor(() => expect(a.calls).toEqual(['check 7', 'check 7']), { interval: 1, timeout: 20_000 });
     a.heal();
     expect(await result).toMatchObject({ store: 'a', outcome: 'stored' });
   });
