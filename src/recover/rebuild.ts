@@ -179,7 +179,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);
       journal.apiServers ??= await listApiServers(access, signal);
-      freed = await makeRoom(access, configuredQuotaOf(await service.readLaunch(signal)), context);
+      freed = await makeRoom(access, { quota: configuredQuotaOf(await service.readLaunch(signal)) }, context);
       // Other hosts must recognize it as a successor from the moment that it serves clients.
       await recordSuccession(journal, access, context);
     }

@@ -20,20 +20,15 @@ import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
-import { checkRestored } from '../../restore/check/check.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
-import { accessAt, withCluster } from '../context.ts';
-import { majorityOf } from '../decide/members.ts';
+import { withCluster } from '../context.ts';
 import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
-import { recordedIn } from '../decide/progress.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
 import { listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
-import { START_TIMEOUT_MS } from '../host/service.ts';
 import type { LocalMember } from '../host/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
-import { buildMember, verdictOf } from '../rebuild.ts';
-import { checkDiskSpace, makeRoom } from '../room.ts';
+import { buildMember } from '../rebuild.ts';
+import { checkDiskSpace } from '../room.ts';
 import {
   backUpSuccessor,
   type BuiltCluster,
@@ -45,7 +40,9 @@ import {
 import type { Rebuild } from '../types.ts';
 import { readWritten } from '../undo.ts';
 import { countOwnKeys } from '../writes.ts';
+import { checkMembers } from './check.ts';
 import { holdVolume, releaseVolume, setRemovalLogAside } from './hold.ts';
+import { builtOf, type PodJournal } from './journal.ts';
 import { type BuiltDatabase, RECEIVED_DATABASE } from './protocol.ts';
 import { exportData, listOlderVersions, locateNewData, locateReplacedData, readDigest } from './set-aside.ts';
 import { claim, observe } from './surroundings.ts';
@@ -78,8 +75,6 @@ interface PutBack {
   readonly isHeld: boolean;
 }
 
-/** With a quorum, the recovery goes on without a member that is this late. */
-const LATE_MEMBER_MS = 120_000;
 /** The API server's `--etcd-prefix` is one of the first directories. */
 const MAX_PREFIXES = 20;
 const POLL_MS = 250;
@@ -198,8 +193,9 @@ export const TASKS = {
     }
   },
 
-  async check(built: BuiltCluster, context: TaskContext): Promise<StepNote[]> {
-    return [await verifyMembers(built, context), ...(await makeRoomInMembers(context))];
+  async check(journal: PodJournal, context: TaskContext): Promise<StepNote[]> {
+    const { restoreRecord: record, database } = builtOf(journal);
+    return checkMembers({ rebuild: journal.rebuild, record, databaseBytes: database.bytes, quota: await readQuota(context) }, context);
   },
 
   async record(built: BuiltCluster, context: TaskContext) {
@@ -240,29 +236,6 @@ export const TASKS = {
     return { kept: kept.map(afterHold), setAside, isHeld };
   },
 } as const;
-
-async function verifyMembers(built: BuiltCluster, { cluster, signal, progress }: TaskContext): Promise<StepNote> {
-  const compareRecord = recordedIn(built, 'restoreRecord');
-  return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: 0, signal }, async ({ isOverdue }) => {
-    const result = await checkRestored({ compareRecord, access: accessOf(cluster), signal, progress, timeoutMs: LATE_MEMBER_MS });
-    const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
-    const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
-    if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
-    if (result.outcome !== 'waiting' || isOverdue()) return verdictOf(result, built.rebuild, 'read the logs of the pods');
-    return AGAIN;
-  });
-}
-
-/** Each member has a database of its own. A defragmentation pauses it, so the leader comes last. */
-async function makeRoomInMembers(context: TaskContext): Promise<StepNote[]> {
-  const quota = await readQuota(context);
-  const statuses = (await new AddressProbe(context.member, context).responses()).flatMap(({ status }) => status ?? []);
-  const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
-  const notes = new Set<string>();
-  for (const { endpoint } of new Set([...followers, ...statuses]))
-    for (const note of await makeRoom(accessAt(context, endpoint), quota, context)) notes.add(note);
-  return [...notes];
-}
 
 /** An etcd that exits because the cluster knows its member already leaves a database without buckets, and no WAL. */
 async function hasNeverJoined(member: LocalMember, signal: AbortSignal): Promise<boolean> {

@@ -28,6 +28,8 @@ export interface CheckOptions {
   readonly timeoutMs?: number;
   /** The HashKV timeout for each member. The default allows for a slow disk. */
   readonly hashTimeoutMs?: number;
+  /** By default, a NOSPACE alarm is a difference. */
+  readonly ignoresNoSpace?: boolean;
 }
 
 const DEFAULT_WAIT_MS = 60_000;
@@ -41,7 +43,7 @@ export async function checkRestored(options: CheckOptions): Promise<RestoredChec
   const { compareRecord, access, signal, progress } = options;
   return poll({ timeoutMs: options.timeoutMs ?? DEFAULT_WAIT_MS, intervalMs: POLL_INTERVAL_MS, signal }, async ({ isOverdue }) => {
     const probe = await probeRestoredCluster(access, BigInt(`0x${compareRecord.clusterId}`), signal);
-    const comparison = compareMembers(compareRecord, probe);
+    const comparison = compareMembers(compareRecord, probe, options);
     const { different, late, present } = comparison;
     const state = { record: compareRecord, probe, comparison, hashed: [] };
     if (different.length > 0) return checkResult('differs', different, state);

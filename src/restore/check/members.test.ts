@@ -133,4 +133,10 @@ describe('comparing the members of a restored cluster with the restore record', 
     const probe = { ...healthyProbe(record), observed: record.members.map((_, index) => healthyMember(record, index, { alarms })) };
     expect(compareMembers(record, probe).different).toEqual(['the NOSPACE alarm is active for member m2']);
   });
+
+  test('a caller that ignores NOSPACE still gets CORRUPT', () => {
+    const alarms = (['NOSPACE', 'CORRUPT'] as const).map((type) => ({ type, memberId: 0x1fn }));
+    const probe = { ...healthyProbe(record), observed: record.members.map((_, index) => healthyMember(record, index, { alarms })) };
+    expect(compareMembers(record, probe, { ignoresNoSpace: true }).different).toEqual(['the CORRUPT alarm is active for member m2']);
+  });
 });

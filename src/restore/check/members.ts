@@ -16,7 +16,7 @@ export interface Comparison {
   readonly present: ReadonlyMap<string, ObservedMember>;
 }
 
-export function compareMembers(record: RestoreRecord, probe: RestoredClusterProbe): Comparison {
+export function compareMembers(record: RestoreRecord, probe: RestoredClusterProbe, { ignoresNoSpace = false } = {}): Comparison {
   const different: string[] = [];
   const late: string[] = [];
   const renamed: string[] = [];
@@ -27,7 +27,7 @@ export function compareMembers(record: RestoreRecord, probe: RestoredClusterProb
     if (member === undefined) different.push(`${each.status.endpoint} is member ${id}, which is not in the restore record`);
     else {
       present.set(id, each);
-      different.push(...memberDifferences(record, member.name, each));
+      different.push(...memberDifferences(record, member.name, each, ignoresNoSpace));
       late.push(...pendingConditions(record, member.name, each));
       renamed.push(...renameNotes(record, each.listed ?? []));
     }
@@ -48,10 +48,11 @@ export function compareMembers(record: RestoreRecord, probe: RestoredClusterProb
   return { different: [...new Set(different)], late, renamed: [...new Set(renamed)], present };
 }
 
-function memberDifferences(record: RestoreRecord, name: string, { status, listed }: ObservedMember): string[] {
+function memberDifferences(record: RestoreRecord, name: string, { status, listed }: ObservedMember, ignoresNoSpace: boolean): string[] {
   const differences: string[] = [];
   if (status.role === 'learner') differences.push(`${name} is a learner, but a restore creates only voters`);
-  for (const { type, memberId } of status.alarms)
+  const alarms = ignoresNoSpace ? status.alarms.filter(({ type }) => type !== 'NOSPACE') : status.alarms;
+  for (const { type, memberId } of alarms)
     differences.push(`the ${type} alarm is active${memberId === 0n ? '' : ` for member ${nameOf(record, hex(memberId))}`}`);
   if (status.revision < BigInt(record.revision))
     differences.push(`${memberText(name)} is at revision ${status.revision}, below the restored revision ${record.revision}`);
