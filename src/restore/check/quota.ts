@@ -8,7 +8,7 @@ import { quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts
 import { formatBytes } from '../../util/units.ts';
 import type { RestoredCheck, RestoredMember } from './types.ts';
 
-/** Adds the members that exceed their quota to a comparison. A quota that cannot be read changes nothing. */
+/** Adds the members that exceed their quota to a comparison. A quota that cannot be read does not change the outcome. */
 export async function checkQuotas(
   compared: RestoredCheck,
   access: ClusterAccess,
@@ -18,11 +18,18 @@ export async function checkQuotas(
   const metrics = openMetrics(access, config);
   const found = await Promise.all(compared.members.map((member) => findExcess(member, access, metrics, signal)));
   signal.throwIfAborted();
-  const excesses = found.filter((excess) => excess !== undefined);
-  if (excesses.length === 0) return compared;
+  const silent = compared.members.filter((_, index) => found[index] === 'silent');
+  const notes = [...compared.notes, ...silent.map(({ name }) => `the quota of ${name} was not checked, because it has stopped responding`)];
+  const excesses = found.filter((excess) => typeof excess === 'object');
+  if (excesses.length === 0) return { ...compared, notes };
 
   const isDataRight = compared.outcome === 'restored' || compared.outcome === 'agreed';
-  return { ...compared, outcome: isDataRight ? 'no-space' : compared.outcome, reasons: [...compared.reasons, describeExcesses(excesses)] };
+  return {
+    ...compared,
+    notes,
+    outcome: isDataRight ? 'no-space' : compared.outcome,
+    reasons: [...compared.reasons, describeExcesses(excesses)],
+  };
 }
 
 interface Excess {
@@ -37,10 +44,10 @@ async function findExcess(
   access: ClusterAccess,
   metrics: MetricsReader,
   signal: AbortSignal,
-): Promise<Excess | undefined> {
+): Promise<Excess | 'silent' | undefined> {
   if (endpoint === undefined) return undefined;
   const status = await withMember(access, endpoint, (client) => client.status(signal)).catch(() => undefined);
-  if (status === undefined) return undefined;
+  if (status === undefined) return 'silent';
   const quota = await fetchQuota(status, metrics, signal);
   if (quota === undefined || status.dbSize < quota) return undefined;
   return { name, dbSize: status.dbSize, quota, hasAlarm: status.alarms.some(({ type }) => type === 'NOSPACE') };
