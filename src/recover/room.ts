@@ -1,7 +1,6 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
-import type { MemberStatus } from '../etcd/types.ts';
 import type { DataPaths } from '../data-dir/data-dir.ts';
 import { findExisting } from '../data-dir/paths.ts';
 import { WAL_FILE_BYTES } from '../data-dir/wal.ts';
@@ -70,37 +69,29 @@ interface RoomRequest {
 }
 
 /**
- * Defragments a new member that fills its quota, and compacts it only if that is not enough. Then disarms its NOSPACE.
+ * Defragments a new member that fills its quota, and compacts it only if that is not enough.
  * @returns what was done
  * @throws WardenError `no-space` if the live data fills the quota
  */
 export async function makeRoom(access: MemberAccess, request: RoomRequest, { cluster, signal, progress }: RoomContext): Promise<string[]> {
   return withMember(access, access.endpoints[0], async (client) => {
-    const disarm = async ({ alarms, memberId }: MemberStatus): Promise<void> => {
-      if (alarms.some(({ type }) => type === 'NOSPACE')) await client.disarmNoSpace(memberId, signal);
-    };
     const before = await client.status(signal);
     const quota = (await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal)) ?? request.quota;
-    if (!fillsQuota(before.dbSize, quota)) {
-      // An earlier attempt may have ended right after its defragmentation.
-      await disarm(before);
-      return [];
-    }
+    if (!fillsQuota(before.dbSize, quota)) return [];
     progress({ step: 'check', message: 'defragmenting the database, which fills the quota' });
     const compacts = fillsQuota(before.dbSizeInUse, quota);
     if (compacts) await client.compact(request.compactRevision ?? before.revision, { timeoutMs: START_TIMEOUT_MS, signal });
     await withTimeout(START_TIMEOUT_MS, signal, (limited) => client.defragment({ signal: limited }));
-    const after = await client.status(signal);
-    const { dbSize } = after;
+    const { dbSize, alarms, memberId } = await client.status(signal);
     if (dbSize >= quota)
       throw new WardenError(
         'no-space',
-        `the database has ${formatBytes(dbSize)} even without its history, and the quota is ${formatBytes(quota)}`,
+        `the database has ${formatBytes(dbSize)} even without the restored history, and the quota is ${formatBytes(quota)}`,
         {
           hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again`,
         },
       );
-    await disarm(after);
+    if (alarms.some(({ type }) => type === 'NOSPACE')) await client.disarmNoSpace(memberId, signal);
     return [`${compacts ? 'compacted and defragmented' : 'defragmented'} it from ${formatBytes(before.dbSize)} to ${formatBytes(dbSize)}`];
   });
 }

@@ -1,14 +1,16 @@
 /** Checks the members of a rebuilt StatefulSet, which clients can reach already: their data, and their room below the quota. */
 import { probeAddresses } from '../../backup/succession/member-responses.ts';
-import { errorDetails } from '../../errors.ts';
+import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
-import { NO_QUORUM_CODES } from '../../etcd/error-causes.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { fillsQuota } from '../../platform/quota-setting.ts';
 import { checkRestored } from '../../restore/check/check.ts';
+import { nameOf } from '../../restore/check/members.ts';
+import type { RestoredMember } from '../../restore/check/types.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { accessAt } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
@@ -30,73 +32,96 @@ interface NewMembers {
   readonly quota: number;
 }
 
-/** @throws WardenError unless a majority serves the data that was built */
-export async function checkMembers(built: NewMembers, context: RoomContext, lateMs = LATE_MEMBER_MS): Promise<StepNote[]> {
-  return [await verifyMembers(built, context, lateMs), ...(await makeRoomInMembers(built, context, lateMs))];
+interface Verified {
+  readonly note: StepNote;
+  readonly responded: readonly RestoredMember[];
 }
 
-async function verifyMembers({ rebuild, record }: NewMembers, context: RoomContext, lateMs: number): Promise<StepNote> {
+/** @throws WardenError unless a majority serves the data that was built, and accepts writes */
+export async function checkMembers(built: NewMembers, context: RoomContext, lateMs = LATE_MEMBER_MS): Promise<StepNote[]> {
+  const { note, responded } = await verifyMembers(built, context, lateMs);
+  const statuses = await waitForMembers(responded, built.record, context, lateMs);
+  const freed = await makeRoomInMembers(statuses, built, context);
+  await requireNoAlarm(statuses, built.record, context);
+
+  const absent = absentOf(built.record.members, statuses);
+  const startedFull = freed.length > 0 || fillsQuota(built.databaseBytes, built.quota);
+  return [note, ...freed, ...(startedFull ? absent.map(stillFullWarningOf) : [])];
+}
+
+async function verifyMembers({ rebuild, record }: NewMembers, context: RoomContext, lateMs: number): Promise<Verified> {
   const { cluster, signal, progress } = context;
-  // A client may have raised NOSPACE by now. That says nothing about the data, and making room ends it.
+  // A client may have raised NOSPACE by now. That says nothing about the data.
   const options = { compareRecord: record, access: accessOf(cluster), signal, progress, timeoutMs: lateMs, ignoresNoSpace: true };
   return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: 0, signal }, async ({ isOverdue }) => {
     const result = await checkRestored(options);
-    const late = result.members.flatMap(({ name, endpoint }) => (endpoint === undefined ? [name] : []));
-    const hasMajority = result.members.length - late.length >= majorityOf(result.members.map(() => ({ learner: false })));
-    if (result.outcome === 'waiting' && late.length > 0 && hasMajority) return { warning: result.reasons.join('; ') };
-    if (result.outcome !== 'waiting' || isOverdue()) return verdictOf(result, rebuild, 'read the logs of the pods');
+    const responded = result.members.filter(({ endpoint }) => endpoint !== undefined);
+    const isAnyLate = responded.length < result.members.length;
+    const hasMajority = responded.length >= majorityOf(result.members.map(() => ({ learner: false })));
+    if (result.outcome === 'waiting' && isAnyLate && hasMajority) return { note: { warning: result.reasons.join('; ') }, responded };
+    if (result.outcome === 'waiting' && !isOverdue()) return AGAIN;
+    return { note: verdictOf(result, rebuild, 'read the logs of the pods'), responded };
+  });
+}
+
+/**
+ * A member that was verified may be down again, because the scripts of some charts start etcd twice.
+ * @returns the status of each recorded member that responds
+ */
+function waitForMembers(
+  verified: readonly RestoredMember[],
+  record: RestoreRecord,
+  { cluster, signal, progress }: RoomContext,
+  lateMs: number,
+): Promise<MemberStatus[]> {
+  return poll({ timeoutMs: lateMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
+    const responses = await probeAddresses(accessOf(cluster), cluster.endpoints, { keyPrefix: cluster.keyPrefix, signal });
+    const statuses = responses.flatMap(({ clusterId, status }) => (clusterId === record.clusterId ? (status ?? []) : []));
+    const absent = absentOf(verified, statuses);
+    if (absent.length === 0 || isOverdue()) return statuses;
+    progress({ step: 'check', message: `waiting until ${absent.join(', ')} responds again` });
     return AGAIN;
   });
 }
 
 /**
- * Each member has a database of its own, and one that stays full raises NOSPACE for all. A member that was verified
- * may be down again, because the scripts of some charts start etcd twice.
+ * Each member has a database of its own. A defragmentation pauses it, so the leader comes last, and a failure ends the
+ * run before a second member is paused.
  */
-async function makeRoomInMembers({ record, databaseBytes, quota }: NewMembers, context: RoomContext, lateMs: number): Promise<StepNote[]> {
-  const { signal, progress } = context;
-  const pending = new Map(record.members.map(({ id, name }) => [id, name]));
+async function makeRoomInMembers(
+  statuses: readonly MemberStatus[],
+  { record, quota }: NewMembers,
+  context: RoomContext,
+): Promise<string[]> {
+  // The history that clients have written since the restore stays.
+  const request = { quota, compactRevision: BigInt(record.revision) };
+  const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
   const notes = new Set<string>();
-  const startedFull = (): boolean => fillsQuota(databaseBytes, quota) || notes.size > 0;
-  const pendingNames = (): string => [...pending.values()].join(', ');
-  /** All members compact at one revision, so that a late member costs no newer history. */
-  let compactRevision: bigint | undefined;
-
-  async function makeRoomIn({ endpoint, memberId, revision }: MemberStatus): Promise<void> {
-    compactRevision ??= revision;
-    for (const note of await makeRoom(accessAt(context, endpoint), { quota, compactRevision }, context)) notes.add(note);
-    pending.delete(hex(memberId));
-  }
-
-  /** @returns false if there is no member left to wait for */
-  function makeRoomInNext(): Promise<boolean> {
-    return poll({ timeoutMs: lateMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
-      const next = await findNextMember(pending, context);
-      if (next === undefined) {
-        if (!startedFull() || isOverdue()) return false;
-        progress({ step: 'check', message: `waiting for ${pendingNames()}, whose database fills the quota` });
-        return AGAIN;
-      }
-      try {
-        await makeRoomIn(next);
-        return true;
-      } catch (error) {
-        const mayBeRestarting = NO_QUORUM_CODES.has(errorDetails(error).code);
-        if (!mayBeRestarting || isOverdue()) throw error;
-        return AGAIN;
-      }
-    });
-  }
-
-  while (pending.size > 0) if (!(await makeRoomInNext())) break;
-  if (pending.size === 0 || !startedFull()) return [...notes];
-  const remedy = 'Once etcd runs there, `etcd-warden defrag --all` makes room';
-  return [...notes, { warning: `the database of ${pendingNames()} may still fill the quota, and can raise NOSPACE. ${remedy}` }];
+  for (const { endpoint } of new Set([...followers, ...statuses]))
+    for (const note of await makeRoom(accessAt(context, endpoint), request, context)) notes.add(note);
+  return [...notes];
 }
 
-/** Chooses among the pending members that respond. A defragmentation pauses a member, so the leader comes last. */
-async function findNextMember(pending: ReadonlyMap<string, string>, { cluster, signal }: RoomContext): Promise<MemberStatus | undefined> {
-  const responses = await probeAddresses(accessOf(cluster), cluster.endpoints, { keyPrefix: cluster.keyPrefix, signal });
-  const statuses = responses.flatMap(({ memberId, status }) => (pending.has(memberId) ? (status ?? []) : []));
-  return statuses.find(({ memberId, leader }) => memberId !== leader) ?? statuses[0];
+/** The next step writes to etcd, and a rerun would not come back to this one. */
+async function requireNoAlarm(before: readonly MemberStatus[], record: RestoreRecord, context: RoomContext): Promise<void> {
+  const reporter = before.find(({ alarms }) => alarms.some(({ type }) => type === 'NOSPACE'));
+  if (reporter === undefined) return;
+  const { endpoint } = reporter;
+  const alarms = await withMember(accessAt(context, endpoint), endpoint, (client) => client.alarms(context.signal));
+  const names = alarms.filter(({ type }) => type === 'NOSPACE').map(({ memberId }) => nameOf(record, hex(memberId)));
+  if (names.length === 0) return;
+  throw new WardenError('no-space', `etcd has the data, but rejects writes: the NOSPACE alarm is active for ${names.join(', ')}`, {
+    hint: 'start that member if it is down. Otherwise see "NOSPACE recovery" in docs/maintenance.md. Then run the same command again',
+  });
+}
+
+function absentOf(members: readonly { readonly id: string; readonly name: string }[], statuses: readonly MemberStatus[]): string[] {
+  const present = new Set(statuses.map(({ memberId }) => hex(memberId)));
+  return members.filter(({ id }) => !present.has(id)).map(({ name }) => name);
+}
+
+function stillFullWarningOf(name: string): StepNote {
+  return {
+    warning: `the database of ${name} still fills the quota, and can raise NOSPACE. Once it runs, run \`etcdctl defrag\` in its pod`,
+  };
 }

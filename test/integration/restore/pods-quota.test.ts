@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** The step `check` of `recover --statefulset`, on members whose history fills the quota. */
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished as afterTest, test } from 'vitest';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { checkMembers } from '../../../src/recover/statefulset/check.ts';
 import { sampleRestore } from '../../support/backups/manifests.ts';
@@ -10,10 +10,11 @@ import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { acceptsPuts, exhaustByHistory } from '../../support/maintenance/maintenance.ts';
 
 const QUOTA = 8 << 20;
+const LATE_MS = 10_000;
 const { signal } = new AbortController();
 
 /** Returns three members with this share of their quota in use, and a check whose record has their data. */
-async function rebuilt(share: number) {
+async function rebuilt(share: number, onTestFinished = afterTest) {
   const cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA });
   onTestFinished(() => cluster.stop());
   const leader = await cluster.leader();
@@ -43,59 +44,54 @@ async function expectRoom(cluster: Cluster): Promise<void> {
   expect(await acceptsPuts(cluster.members[0]!)).toBe(true);
 }
 
-test('a member that restarts after it was verified gets room too, and the history of later writes stays', async () => {
-  const { cluster, leader, check } = await rebuilt(0.85);
-  const followers = await cluster.followers();
-  let restart: Promise<bigint> | undefined;
-  const { promise: isAwaited, resolve } = Promise.withResolvers<void>();
-  // The members take their turns in the order of their endpoints, so this one is still full.
-  const restartOther = async (): Promise<bigint> => {
-    await followers[1]!.kill();
-    await isAwaited;
-    const revision = await cluster.revision();
-    for (const value of ['1', '2']) await cluster.etcdctl(['put', 'later', value], { endpoints: [leader.endpoint] });
-    await followers[1]!.restart();
-    return revision;
-  };
+test('a member that restarts after it was verified gets room too, and nobody is paused while it is down', async () => {
+  const { cluster, follower, check } = await rebuilt(0.85);
+  const events: string[] = [];
+  let killed: Promise<void> | undefined;
+  let restarted: Promise<void> | undefined;
   const notes = await check((message) => {
-    if (message.startsWith('defragmenting')) restart ??= restartOther();
-    if (message.startsWith(`waiting for ${followers[1]!.name},`)) resolve();
+    // The leader is hashed last.
+    if (message.includes('is hashing its data') && events.push('hash') === 3) killed = follower.kill();
+    if (message.startsWith('defragmenting')) events.push(restarted === undefined ? 'early defrag' : 'defrag');
+    if (message === `waiting until ${follower.name} responds again`) restarted ??= killed!.then(() => follower.restart());
   });
-  const revision = await restart;
+  await restarted;
+  expect(events).toEqual(['hash', 'hash', 'hash', 'defrag', 'defrag', 'defrag']);
   expect(notes).not.toContainEqual({ warning: expect.anything() });
   await expectRoom(cluster);
-  expect(await cluster.etcdctl(['get', 'later', '--rev', String(revision! + 1n), '--print-value-only'])).toMatch(/^1\s*$/);
 });
 
-test('NOSPACE that a client has raised before the check is disarmed, and is not taken for wrong data', async () => {
+test('NOSPACE that a client has raised before the check is disarmed, and the history of its writes stays', async () => {
   const { cluster, check } = await rebuilt(0.85);
+  const restored = await cluster.revision();
   await exhaustByHistory(cluster);
   expect(await check()).toContain('verified the data');
   await expectRoom(cluster);
+  const readAt = (revision: bigint) => cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(revision)]);
+  expect(await readAt(restored)).toContain('/churn/0');
+  await expect(readAt(restored - 1n)).rejects.toThrow('required revision has been compacted');
 });
 
-test('NOSPACE that has outlasted the defragmentation of an interrupted run is disarmed', async () => {
+test('NOSPACE that making room does not end fails the check', async () => {
   const { cluster, follower, check } = await rebuilt(0.1);
   await cluster.raiseAlarm('NOSPACE', follower);
-  expect(await check()).toEqual(['verified the data']);
-  await expectRoom(cluster);
+  // This request goes through raft, so the member has applied the alarm afterwards.
+  await cluster.etcdctl(['alarm', 'list'], { endpoints: [follower.endpoint] });
+  await expect(check()).rejects.toMatchObject({ code: 'no-space', message: expect.stringMatching(`active for ${follower.name}$`) });
 });
 
-test('a full member that stays down is named, with the remedy', async () => {
-  const { leader, follower, check } = await rebuilt(0.85);
-  await follower.kill();
-  const notes = await check(undefined, 2_000);
-  expect(notes.at(-1)).toEqual({
-    warning: expect.stringMatching(`^the database of ${follower.name} may still fill the quota.*defrag --all`),
+describe.concurrent('a member that stays down', () => {
+  test('is named if its database fills the quota, and the others get room', async ({ onTestFinished }) => {
+    const { leader, follower, check } = await rebuilt(0.85, onTestFinished);
+    await follower.kill();
+    const notes = await check(undefined, LATE_MS);
+    expect(notes.at(-1)).toEqual({ warning: expect.stringMatching(`^the database of ${follower.name} still fills the quota`) });
+    expect((await leader.status()).dbSize).toBeLessThan(QUOTA / 2);
   });
-  expect((await leader.status()).dbSize).toBeLessThan(QUOTA / 2);
-});
 
-test('with room below the quota, a member that is down is awaited only once, and the history stays', async () => {
-  const { cluster, leader, follower, check } = await rebuilt(0.1);
-  await follower.kill();
-  const messages: string[] = [];
-  expect(await check((message) => messages.push(message), 2_000)).toEqual([{ warning: expect.stringContaining('did not respond') }]);
-  expect(messages.join()).not.toContain('quota');
-  expect(await cluster.etcdctl(['get', '/churn/0', '--rev', '2', '--keys-only'], { endpoints: [leader.endpoint] })).toContain('/churn/0');
+  test('causes only one warning if there is room', async ({ onTestFinished }) => {
+    const { follower, check } = await rebuilt(0.1, onTestFinished);
+    await follower.kill();
+    expect(await check(undefined, LATE_MS)).toEqual([{ warning: expect.stringContaining('did not respond') }]);
+  });
 });
