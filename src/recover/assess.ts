@@ -1,4 +1,5 @@
 /** Prepares a rebuild: reads its source, and tries what its steps will need. Changes nothing. */
+import { scratchDirectory } from '../config/scratch-directory.ts';
 import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
 import { refused } from '../errors.ts';
@@ -84,18 +85,20 @@ export async function proposeRebuild(
     if (planned !== undefined && !hasNamedSource(request)) refuseUncomparedData(planned.member, member, context);
     const loginWarnings = await checkLoginTo(prepared, member, context);
     const quotaWarnings = planned === undefined ? await checkQuota(chosen, member, request.options.store, context) : [];
-    await checkSpaceFor(chosen, { member, planned, scratchDirectory: request.applier.directory }, context);
+    const revisions = revisionsOf(situation, prepared, context);
+    const isFull = planned === undefined && (await fillsQuotaOf(member, prepared, context));
+    const dropsBumpedHistory = isFull && revisions.bump !== undefined;
+    await checkSpaceFor(chosen, { member, planned, logDirectory: request.applier.directory, isFull, dropsBumpedHistory }, context);
 
     // Describe the rebuild for the journal, the decision and the screen.
     const access = await situation.probe.accessTo(situation.current.clusterId);
-    const revisions = revisionsOf(situation, prepared, context);
     const losesV2 = lacksV2Data(prepared) || (await hasV2Data(member, context.signal));
     const origin = await describeOrigin(situation, prepared);
     const preview = await previewSource(chosen, access, request, context);
     const dataWarnings = await readDataWarnings(prepared, planned, context);
     const keys = await searchKeys({ ...request.options, source: chosen.selector, canCancel: true }, prepared, context.inputs, context);
     return {
-      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), keysToDelete: keys.keysToDelete },
+      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), keysToDelete: keys.keysToDelete, dropsBumpedHistory },
       planned,
       origin,
       databaseBytes: prepared.request.source.databaseBytes,
@@ -165,22 +168,28 @@ function checkLoginTo(prepared: PreparedRestore, member: LocalMember, { cluster 
   return checkLogin(prepared.summary, accessOf(cluster), { ...member, mayChange });
 }
 
+async function fillsQuotaOf(member: LocalMember, { request }: PreparedRestore, { signal }: RecoverContext): Promise<boolean> {
+  return fillsQuota(request.source.databaseBytes, configuredQuotaOf(await serviceOf(member).readLaunch(signal)));
+}
+
 interface Destination extends Pick<Proposal, 'planned'> {
   readonly member: LocalMember;
   /** Where a raft log is applied. */
-  readonly scratchDirectory: string;
+  readonly logDirectory: string;
+  readonly isFull: boolean;
+  readonly dropsBumpedHistory: boolean;
 }
 
-async function checkSpaceFor({ prepared, source }: ChosenSource, destination: Destination, { signal }: RecoverContext): Promise<void> {
-  const { member, planned, scratchDirectory } = destination;
+async function checkSpaceFor({ prepared, source }: ChosenSource, destination: Destination, { config }: RecoverContext): Promise<void> {
+  const { member, planned, logDirectory, isFull, dropsBumpedHistory } = destination;
   const bytes = prepared.request.source.databaseBytes;
-  const launch = planned === undefined ? await serviceOf(member).readLaunch(signal) : undefined;
   const appliesLog = source.kind === 'disk' && prepared.survivor?.noEtcd === undefined;
   const copies = appliesLog && source.onto !== undefined ? 2 : 1;
   await checkDiskSpace(planned?.member ?? member, {
     bytes,
-    defragments: launch !== undefined && fillsQuota(bytes, configuredQuotaOf(launch)),
-    scratch: appliesLog ? { directory: scratchDirectory, bytes: copies * bytes } : undefined,
+    defragments: isFull,
+    scratch: appliesLog ? { directory: logDirectory, bytes: copies * bytes } : undefined,
+    rewritesIn: dropsBumpedHistory ? scratchDirectory(config) : undefined,
   });
 }
 

@@ -172,7 +172,7 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
   const access = await enterPrivateAddress(journal, context);
   const compareRecord = recordedIn(journal, 'restoreRecord');
   let result: RestoredCheck;
-  let freed: readonly string[] = [];
+  let freed: readonly StepNote[] = [];
   try {
     await startAndWait(member, access.endpoints[0], signal);
     result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });

@@ -1,6 +1,8 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
 import { WardenError } from '../errors.ts';
-import { withMember } from '../etcd/client/member-client.ts';
+import { type MemberClient, withMember } from '../etcd/client/member-client.ts';
+import type { MemberStatus } from '../etcd/types.ts';
+import type { StepNote } from '../member/procedure.ts';
 import type { DataPaths } from '../data-dir/data-dir.ts';
 import { findExisting } from '../data-dir/paths.ts';
 import { WAL_FILE_BYTES } from '../data-dir/wal.ts';
@@ -20,10 +22,13 @@ interface NewDatabase {
   readonly defragments: boolean;
   /** Where a raft log is applied to a copy of the database, which exists until the new database is complete. */
   readonly scratch: { readonly directory: string; readonly bytes: number } | undefined;
+  /** Where the source is unpacked, if it is rewritten. */
+  readonly rewritesIn?: string | undefined;
 }
 
 /** @throws WardenError `disk-full` */
-export async function checkDiskSpace({ dataDir, walDir }: DataPaths, { bytes, defragments, scratch }: NewDatabase): Promise<void> {
+export async function checkDiskSpace({ dataDir, walDir }: DataPaths, database: NewDatabase): Promise<void> {
+  const { bytes, defragments, scratch, rewritesIn } = database;
   // Each etcd preallocates the WAL file that it writes to, and the next one.
   const building = [
     { path: dataDir, bytes, what: 'the database' },
@@ -33,6 +38,7 @@ export async function checkDiskSpace({ dataDir, walDir }: DataPaths, { bytes, de
     [
       ...building,
       ...(scratch === undefined ? [] : [{ path: scratch.directory, bytes: scratch.bytes + 2 * WAL_FILE_BYTES, what: SCRATCH }]),
+      ...(rewritesIn === undefined ? [] : [{ path: rewritesIn, bytes, what: 'the copy from which the history is dropped' }]),
     ],
     [
       ...building,
@@ -64,25 +70,33 @@ export type RoomContext = Pick<RecoverContext, 'cluster' | 'signal' | 'progress'
 interface RoomRequest {
   /** The quota to assume if the member reports none. */
   readonly quota: number;
-  /** The default is the member's revision. */
-  readonly compactRevision?: bigint;
+  /** The history from this revision on stays. */
+  readonly keepFrom?: bigint;
 }
 
 /**
- * Defragments a new member that fills its quota, and compacts it only if that is not enough.
+ * Defragments a new member that fills its quota, and compacts it only if that is not enough. Then disarms its NOSPACE.
  * @returns what was done
  * @throws WardenError `no-space` if the live data fills the quota
  */
-export async function makeRoom(access: MemberAccess, request: RoomRequest, { cluster, signal, progress }: RoomContext): Promise<string[]> {
+export async function makeRoom(
+  access: MemberAccess,
+  request: RoomRequest,
+  { cluster, signal, progress }: RoomContext,
+): Promise<StepNote[]> {
   return withMember(access, access.endpoints[0], async (client) => {
     const before = await client.status(signal);
     const quota = (await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal)) ?? request.quota;
-    if (!fillsQuota(before.dbSize, quota)) return [];
+    // The quota may have been raised since, or an earlier run has ended right after the defragmentation.
+    if (!fillsQuota(before.dbSize, quota)) return (await disarmOwnAlarm(client, before, signal)) ? ['disarmed NOSPACE'] : [];
     progress({ step: 'check', message: 'defragmenting the database, which fills the quota' });
     const compacts = fillsQuota(before.dbSizeInUse, quota);
-    if (compacts) await client.compact(request.compactRevision ?? before.revision, { timeoutMs: START_TIMEOUT_MS, signal });
+    const { keepFrom = before.revision } = request;
+    const revision = keepFrom < before.revision ? keepFrom : before.revision;
+    if (compacts) await client.compact(revision, { timeoutMs: START_TIMEOUT_MS, signal });
     await withTimeout(START_TIMEOUT_MS, signal, (limited) => client.defragment({ signal: limited }));
-    const { dbSize, alarms, memberId } = await client.status(signal);
+    const after = await client.status(signal);
+    const { dbSize } = after;
     if (dbSize >= quota)
       throw new WardenError(
         'no-space',
@@ -91,7 +105,16 @@ export async function makeRoom(access: MemberAccess, request: RoomRequest, { clu
           hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again`,
         },
       );
-    if (alarms.some(({ type }) => type === 'NOSPACE')) await client.disarmNoSpace(memberId, signal);
-    return [`${compacts ? 'compacted and defragmented' : 'defragmented'} it from ${formatBytes(before.dbSize)} to ${formatBytes(dbSize)}`];
+    await disarmOwnAlarm(client, after, signal);
+    const done = `${compacts ? 'compacted and defragmented' : 'defragmented'} it from ${formatBytes(before.dbSize)} to ${formatBytes(dbSize)}`;
+    if (!fillsQuota(dbSize, quota)) return [done];
+    return [{ warning: `${done}, which still fills the quota of ${formatBytes(quota)}. \`etcd-warden doctor\` shows what to do` }];
   });
+}
+
+/** @returns whether the member had raised NOSPACE */
+async function disarmOwnAlarm(client: MemberClient, { alarms, memberId }: MemberStatus, signal: AbortSignal): Promise<boolean> {
+  const hasAlarm = alarms.some((alarm) => alarm.type === 'NOSPACE' && alarm.memberId === memberId);
+  if (hasAlarm) await client.disarmNoSpace(memberId, signal);
+  return hasAlarm;
 }

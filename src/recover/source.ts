@@ -67,12 +67,13 @@ export function optionsFor(member: LocalMember, options: RestoreOptions, source:
 
 /** Returns the options that build what the question has fixed. */
 export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
-  const { source, token, bump, etcdVersion, only, without, defragmented, acceptSuspect } = rebuild;
+  const { source, token, bump, etcdVersion, only, without, defragmented, dropsBumpedHistory, acceptSuspect } = rebuild;
   const from = restoreSourceOf(source, applier);
   const content: RestoreOptions['content'] = {
     only: only.map((prefix) => Buffer.from(prefix)),
     without: without.map((prefix) => Buffer.from(prefix)),
     defragmented,
+    dropsBumpedHistory,
     bump: bump === undefined ? 'none' : { by: BigInt(bump) },
   };
   return { ...optionsFor(member, options, from), token, etcdVersion, content, acceptSuspect };

@@ -21,6 +21,8 @@ export interface Rebuild extends ConfirmedRebuild {
   /** The leader keys that the operator has to delete before clients return. */
   readonly keysToDelete?: readonly string[];
   readonly defragmented: boolean;
+  /** The source fills the quota, and after the bump etcd would refuse to compact until a client has written. */
+  readonly dropsBumpedHistory?: boolean;
   readonly acceptSuspect: boolean;
   readonly etcdVersion: string;
   readonly kubernetes: boolean;

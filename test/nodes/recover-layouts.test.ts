@@ -143,6 +143,23 @@ describe('a single member behind a symlink, with a small quota', () => {
     expect(await victim.read(host, 'large')).toBe(value);
   });
 
+  test('with Kubernetes keys accepts writes too, although etcd cannot compact the history below a bumped revision', async () => {
+    // Small values leave few free pages, so a defragmentation alone is not enough.
+    const value = 'x'.repeat(15_000);
+    await victim.etcd.etcdctl(host, 'put', '/registry/namespaces/default', 'x');
+    await expect(async () => {
+      for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
+    }).rejects.toThrow('database space exceeded');
+    await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
+    await recover(host, []);
+    const [{ Status: status }] = JSON.parse(await victim.etcd.etcdctl(host, 'endpoint', 'status', '-w', 'json'));
+    expect(status.header.revision).toBeGreaterThan(1e9);
+    expect(status.dbSize).toBeLessThan(1e6);
+    expect(await victim.read(host, 'large')).toBe(value);
+    await victim.etcd.etcdctl(host, 'del', '/registry/namespaces/default');
+    await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
+  });
+
   test('is not stopped for a snapshot whose keys exceed the quota, and takes it with the advised quota', async () => {
     const setQuota = (bytes: string) =>
       host.sh(`sed -i 's/^ETCD_QUOTA_BACKEND_BYTES=.*/ETCD_QUOTA_BACKEND_BYTES=${bytes}/' /etc/default/etcd`);

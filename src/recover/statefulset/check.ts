@@ -92,14 +92,15 @@ async function makeRoomInMembers(
   statuses: readonly MemberStatus[],
   { record, quota }: NewMembers,
   context: RoomContext,
-): Promise<string[]> {
-  // The history that clients have written since the restore stays.
-  const request = { quota, compactRevision: BigInt(record.revision) };
+): Promise<StepNote[]> {
+  // The history that clients have written stays. A bump marks the restored revision as compacted, so only a later one frees space.
+  const isMarkedCompacted = record.compactRevision === record.revision;
+  const request = { quota, keepFrom: BigInt(record.revision) + (isMarkedCompacted ? 1n : 0n) };
   const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
-  const notes = new Set<string>();
+  const notes: StepNote[] = [];
   for (const { endpoint } of new Set([...followers, ...statuses]))
-    for (const note of await makeRoom(accessAt(context, endpoint), request, context)) notes.add(note);
-  return [...notes];
+    notes.push(...(await makeRoom(accessAt(context, endpoint), request, context)));
+  return [...new Map(notes.map((note) => [JSON.stringify(note), note])).values()];
 }
 
 /** The next step writes to etcd, and a rerun would not come back to this one. */

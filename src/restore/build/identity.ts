@@ -90,7 +90,7 @@ function idOf(data: string | Buffer): bigint {
   return createHash('sha1').update(data).digest().readBigUInt64BE(0);
 }
 
-/** `defragmented` is omitted because it does not change the data. */
+/** `defragmented` and `dropsBumpedHistory` are omitted, because they change no data that a client can read. */
 function contentParts({ revision, only, without, bump }: Content): string[] {
   const prefixes = (name: string, list: readonly Buffer[]): string[] => {
     const hex = list.map((each) => each.toString('hex')).toSorted(byBytes);

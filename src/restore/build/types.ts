@@ -27,6 +27,8 @@ export interface Content {
   readonly without: readonly Buffer[];
   /** Write a new, defragmented database even if a copy would be enough. */
   readonly defragmented: boolean;
+  /** With a bump by a number, omit the history at once. No client can read it, and etcd keeps it until a later compaction. */
+  readonly dropsBumpedHistory?: boolean | undefined;
   /** `auto` bumps the revisions if the backup contains Kubernetes keys, because Kubernetes clients cache revisions. */
   readonly bump: 'auto' | 'none' | { readonly by: bigint };
 }

@@ -206,6 +206,15 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
     await expectComputedValues(started);
   });
 
+  test('a large bump removes them on request, and the hash is the same as with them', async () => {
+    const content = { ...FULL_CONTENT, bump: { by: 1_000_000_000n } };
+    await using kept = await restoreAndStart(minor, saved.path, { ...content, defragmented: true });
+    await using dropped = await restoreAndStart(minor, saved.path, { ...content, dropsBumpedHistory: true });
+    expect(dropped.built).toMatchObject({ revision: kept.built.revision, keyCount: kept.built.keyCount, hash: kept.built.hash });
+    expect(dropped.built.bytes).toBeLessThan(kept.built.bytes);
+    await expectComputedValues(dropped);
+  });
+
   test('a defragmented database has the same data as a copy', async () => {
     await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, defragmented: true });
     expect(started.built).toMatchObject({ revision: saved.revision, compactRevision: saved.compactRevision });

@@ -6,19 +6,28 @@ import { checkMembers } from '../../../src/recover/statefulset/check.ts';
 import { sampleRestore } from '../../support/backups/manifests.ts';
 import { clusterConfig } from '../../support/daemon-fakes.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
-import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
-import { acceptsPuts, exhaustByHistory } from '../../support/maintenance/maintenance.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { acceptsPuts } from '../../support/maintenance/maintenance.ts';
 
 const QUOTA = 8 << 20;
 const LATE_MS = 10_000;
 const { signal } = new AbortController();
 
+/** A linearizable read returns once the member has applied all earlier entries. */
+async function applyEverywhere(cluster: Cluster): Promise<void> {
+  await Promise.all(
+    cluster.endpoints.map((endpoint) => withMember(cluster.access(), endpoint, (client) => client.linearizableRead(signal))),
+  );
+}
+
 /** Returns three members with this share of their quota in use, and a check whose record has their data. */
 async function rebuilt(share: number, onTestFinished = afterTest) {
-  const cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA });
+  const cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, flags: STABLE_LEADER });
   onTestFinished(() => cluster.stop());
   const leader = await cluster.leader();
   await churnUntil(leader, share * QUOTA);
+  await applyEverywhere(cluster);
   const { clusterId, dbSize } = await leader.status();
   const [{ members }, { hash, compactRevision, currentRevision }] = await withMember(cluster.access(), leader.endpoint, (client) =>
     Promise.all([client.memberList({ signal }), client.hashKv(0n, { timeoutMs: 10_000 })]),
@@ -36,6 +45,11 @@ async function rebuilt(share: number, onTestFinished = afterTest) {
   const check = (onProgress: (message: string) => void = () => {}, lateMs?: number) =>
     checkMembers(built, { cluster: config, signal, progress: ({ message = '' }) => onProgress(message) }, lateMs);
   return { cluster, leader, follower: (await cluster.followers())[1]!, check };
+}
+
+async function raiseNoSpace(cluster: Cluster, member: Member): Promise<void> {
+  await cluster.raiseAlarm('NOSPACE', member);
+  await applyEverywhere(cluster);
 }
 
 async function expectRoom(cluster: Cluster): Promise<void> {
@@ -62,9 +76,10 @@ test('a member that restarts after it was verified gets room too, and nobody is 
 });
 
 test('NOSPACE that a client has raised before the check is disarmed, and the history of its writes stays', async () => {
-  const { cluster, check } = await rebuilt(0.85);
+  const { cluster, follower, check } = await rebuilt(0.85);
   const restored = await cluster.revision();
-  await exhaustByHistory(cluster);
+  for (const value of ['1', '2']) await cluster.etcdctl(['put', 'later', value]);
+  await raiseNoSpace(cluster, follower);
   expect(await check()).toContain('verified the data');
   await expectRoom(cluster);
   const readAt = (revision: bigint) => cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(revision)]);
@@ -72,12 +87,20 @@ test('NOSPACE that a client has raised before the check is disarmed, and the his
   await expect(readAt(restored - 1n)).rejects.toThrow('required revision has been compacted');
 });
 
-test('NOSPACE that making room does not end fails the check', async () => {
+test('NOSPACE is disarmed if the database fits the quota by now', async () => {
   const { cluster, follower, check } = await rebuilt(0.1);
-  await cluster.raiseAlarm('NOSPACE', follower);
-  // This request goes through raft, so the member has applied the alarm afterwards.
-  await cluster.etcdctl(['alarm', 'list'], { endpoints: [follower.endpoint] });
-  await expect(check()).rejects.toMatchObject({ code: 'no-space', message: expect.stringMatching(`active for ${follower.name}$`) });
+  await raiseNoSpace(cluster, follower);
+  expect(await check()).toEqual(['verified the data', 'disarmed NOSPACE']);
+  await expectRoom(cluster);
+});
+
+test('a database that the history of new writes fills gets a warning, and keeps that history', async () => {
+  const { cluster, leader, check } = await rebuilt(0.05);
+  const restored = await cluster.revision();
+  await churnUntil(leader, 0.93 * QUOTA);
+  await applyEverywhere(cluster);
+  expect(await check()).toContainEqual({ warning: expect.stringContaining('still fills the quota of 8') });
+  expect(await cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(restored)])).toContain('/churn/0');
 });
 
 describe.concurrent('a member that stays down', () => {
@@ -87,6 +110,14 @@ describe.concurrent('a member that stays down', () => {
     const notes = await check(undefined, LATE_MS);
     expect(notes.at(-1)).toEqual({ warning: expect.stringMatching(`^the database of ${follower.name} still fills the quota`) });
     expect((await leader.status()).dbSize).toBeLessThan(QUOTA / 2);
+  });
+
+  test('fails the check if it has raised NOSPACE', async ({ onTestFinished }) => {
+    const { cluster, follower, check } = await rebuilt(0.1, onTestFinished);
+    await raiseNoSpace(cluster, follower);
+    await follower.kill();
+    const message = expect.stringMatching(`active for ${follower.name}$`);
+    await expect(check(undefined, LATE_MS)).rejects.toMatchObject({ code: 'no-space', message });
   });
 
   test('causes only one warning if there is room', async ({ onTestFinished }) => {

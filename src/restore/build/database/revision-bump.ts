@@ -33,6 +33,6 @@ export function bumpedRevision(revision: bigint, { bump }: Content, kubernetes: 
  * compaction removes them. But after a small bump, readers of the file would conclude that a real compaction took place
  * (mvcc/head.ts).
  */
-export function mustCompact({ bump }: Content): boolean {
-  return typeof bump === 'object' && bump.by < BUMP_DETECTION_GAP;
+export function mustCompact({ bump, dropsBumpedHistory = false }: Content): boolean {
+  return typeof bump === 'object' && (dropsBumpedHistory || bump.by < BUMP_DETECTION_GAP);
 }
