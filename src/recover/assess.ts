@@ -2,7 +2,7 @@
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
-import { refused } from '../errors.ts';
+import { refused, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
@@ -87,8 +87,9 @@ export async function proposeRebuild(
     const quotaWarnings = planned === undefined ? await checkQuota(chosen, member, request.options.store, context) : [];
     const revisions = revisionsOf(situation, prepared, context);
     const isFull = planned === undefined && (await fillsQuotaOf(member, prepared, context));
-    const dropsBumpedHistory = isFull && revisions.bump !== undefined;
-    await checkSpaceFor(chosen, { member, planned, logDirectory: request.applier.directory, isFull, dropsBumpedHistory }, context);
+    const destination = { member, planned, logDirectory: request.applier.directory, isFull };
+    await checkSpaceFor(chosen, destination);
+    const dropsBumpedHistory = isFull && revisions.bump !== undefined && (await canRewrite(chosen, destination, context));
 
     // Describe the rebuild for the journal, the decision and the screen.
     const access = await situation.probe.accessTo(situation.current.clusterId);
@@ -177,11 +178,22 @@ interface Destination extends Pick<Proposal, 'planned'> {
   /** Where a raft log is applied. */
   readonly logDirectory: string;
   readonly isFull: boolean;
-  readonly dropsBumpedHistory: boolean;
 }
 
-async function checkSpaceFor({ prepared, source }: ChosenSource, destination: Destination, { config }: RecoverContext): Promise<void> {
-  const { member, planned, logDirectory, isFull, dropsBumpedHistory } = destination;
+/** Without space for one more copy, the recovery goes on with the history. A helper pod rewrites a full database in any case. */
+async function canRewrite(chosen: ChosenSource, destination: Destination, { config }: RecoverContext): Promise<boolean> {
+  if (destination.member.pod !== undefined) return true;
+  try {
+    await checkSpaceFor(chosen, destination, scratchDirectory(config));
+    return true;
+  } catch (error) {
+    if (error instanceof WardenError && error.code === 'disk-full') return false;
+    throw error;
+  }
+}
+
+async function checkSpaceFor({ prepared, source }: ChosenSource, destination: Destination, rewritesIn?: string): Promise<void> {
+  const { member, planned, logDirectory, isFull } = destination;
   const bytes = prepared.request.source.databaseBytes;
   const appliesLog = source.kind === 'disk' && prepared.survivor?.noEtcd === undefined;
   const copies = appliesLog && source.onto !== undefined ? 2 : 1;
@@ -189,7 +201,7 @@ async function checkSpaceFor({ prepared, source }: ChosenSource, destination: De
     bytes,
     defragments: isFull,
     scratch: appliesLog ? { directory: logDirectory, bytes: copies * bytes } : undefined,
-    rewritesIn: dropsBumpedHistory ? scratchDirectory(config) : undefined,
+    rewritesIn,
   });
 }
 

@@ -86,9 +86,13 @@ export async function makeRoom(
 ): Promise<StepNote[]> {
   return withMember(access, access.endpoints[0], async (client) => {
     const before = await client.status(signal);
-    const quota = (await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal)) ?? request.quota;
-    // The quota may have been raised since, or an earlier run has ended right after the defragmentation.
-    if (!fillsQuota(before.dbSize, quota)) return (await disarmOwnAlarm(client, before, signal)) ? ['disarmed NOSPACE'] : [];
+    const reported = await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal);
+    const quota = reported ?? request.quota;
+    if (!fillsQuota(before.dbSize, quota)) {
+      // An alarm outlasts a raised quota. But if the quota is only assumed, the alarm may be right.
+      const isDisarmed = reported !== undefined && (await disarmOwnAlarm(client, before, signal));
+      return isDisarmed ? ['disarmed NOSPACE'] : [];
+    }
     progress({ step: 'check', message: 'defragmenting the database, which fills the quota' });
     const compacts = fillsQuota(before.dbSizeInUse, quota);
     const { keepFrom = before.revision } = request;
@@ -100,7 +104,7 @@ export async function makeRoom(
     if (dbSize >= quota)
       throw new WardenError(
         'no-space',
-        `the database has ${formatBytes(dbSize)} even without the restored history, and the quota is ${formatBytes(quota)}`,
+        `the database has ${formatBytes(dbSize)} after its defragmentation, and the quota is ${formatBytes(quota)}`,
         {
           hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again`,
         },

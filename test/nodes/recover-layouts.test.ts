@@ -1,7 +1,7 @@
 // @programs debian-root etcd-3.6 ip
 /** Recovers hosts with systemd that are not set up as Debian does it, and members that have lost their data. */
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { documentedFields, isUndocumented, pathsOf } from '../support/json-docs.ts';
 import { recover, untilWaiting } from '../support/nodes/recovery.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
@@ -143,21 +143,33 @@ describe('a single member behind a symlink, with a small quota', () => {
     expect(await victim.read(host, 'large')).toBe(value);
   });
 
-  test('with Kubernetes keys accepts writes too, although etcd cannot compact the history below a bumped revision', async () => {
+  describe('with Kubernetes keys, whose history etcd cannot compact below the bumped revision,', () => {
     // Small values leave few free pages, so a defragmentation alone is not enough.
     const value = 'x'.repeat(15_000);
-    await victim.etcd.etcdctl(host, 'put', '/registry/namespaces/default', 'x');
-    await expect(async () => {
-      for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
-    }).rejects.toThrow('database space exceeded');
-    await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
-    await recover(host, []);
-    const [{ Status: status }] = JSON.parse(await victim.etcd.etcdctl(host, 'endpoint', 'status', '-w', 'json'));
-    expect(status.header.revision).toBeGreaterThan(1e9);
-    expect(status.dbSize).toBeLessThan(1e6);
-    expect(await victim.read(host, 'large')).toBe(value);
-    await victim.etcd.etcdctl(host, 'del', '/registry/namespaces/default');
-    await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
+    const SCRATCH = '/var/lib/etcd-warden/scratch';
+
+    async function recoverFullMember() {
+      await expect(async () => {
+        for (;;) await victim.etcd.etcdctl(host, 'put', '/registry/configmaps/default/large', value);
+      }).rejects.toThrow('database space exceeded');
+      await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
+      await recover(host, []);
+      expect(await victim.read(host, '/registry/configmaps/default/large')).toBe(value);
+      const [{ Status: status }] = JSON.parse(await victim.etcd.etcdctl(host, 'endpoint', 'status', '-w', 'json'));
+      expect(status.header.revision).toBeGreaterThan(1e9);
+      return status.dbSize;
+    }
+
+    test('is recovered with that history if there is no space to rewrite the database', async () => {
+      await host.sh(`mkdir -p ${SCRATCH}; mount -t tmpfs -o size=1m,mode=700 tmpfs ${SCRATCH}`);
+      onTestFinished(async () => void (await host.sh(`umount ${SCRATCH}`)));
+      expect(await recoverFullMember()).toBeGreaterThan(1e6);
+    });
+
+    test('is otherwise recovered without it', async () => {
+      expect(await recoverFullMember()).toBeLessThan(1e6);
+      await victim.etcd.etcdctl(host, 'del', '/registry/configmaps/default/large');
+    });
   });
 
   test('is not stopped for a snapshot whose keys exceed the quota, and takes it with the advised quota', async () => {

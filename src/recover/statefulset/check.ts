@@ -7,7 +7,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
-import { fillsQuota } from '../../platform/quota-setting.ts';
+import { fillsQuota, quotaBytesOf } from '../../platform/quota-setting.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { nameOf } from '../../restore/check/members.ts';
 import type { RestoredMember } from '../../restore/check/types.ts';
@@ -45,7 +45,8 @@ export async function checkMembers(built: NewMembers, context: RoomContext, late
   await requireNoAlarm(statuses, built.record, context);
 
   const absent = absentOf(built.record.members, statuses);
-  const startedFull = freed.length > 0 || fillsQuota(built.databaseBytes, built.quota);
+  const reported = statuses[0]?.dbSizeQuota;
+  const startedFull = fillsQuota(built.databaseBytes, reported === undefined ? built.quota : quotaBytesOf(reported));
   return [note, ...freed, ...(startedFull ? absent.map(stillFullWarningOf) : [])];
 }
 

@@ -95,9 +95,9 @@ test('NOSPACE is disarmed if the database fits the quota by now', async () => {
 });
 
 test('a database that the history of new writes fills gets a warning, and keeps that history', async () => {
-  const { cluster, leader, check } = await rebuilt(0.05);
+  const { cluster, leader, check } = await rebuilt(0.02);
   const restored = await cluster.revision();
-  await churnUntil(leader, 0.93 * QUOTA);
+  await churnUntil(leader, 0.88 * QUOTA);
   await applyEverywhere(cluster);
   expect(await check()).toContainEqual({ warning: expect.stringContaining('still fills the quota of 8') });
   expect(await cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(restored)])).toContain('/churn/0');
