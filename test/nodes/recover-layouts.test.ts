@@ -145,16 +145,25 @@ describe('a single member behind a symlink, with a small quota', () => {
 
   describe('with Kubernetes keys, whose history etcd cannot compact below the bumped revision,', () => {
     // Small values leave few free pages, so a defragmentation alone is not enough.
-    const value = 'x'.repeat(15_000);
+    const PADDING = 'x'.repeat(15_000);
+    const KEY = '/registry/configmaps/default/large';
     const SCRATCH = '/var/lib/etcd-warden/scratch';
+
+    // The large values of the last test may leave no room for the first write.
+    beforeAll(async () => {
+      const { header } = JSON.parse(await victim.etcd.etcdctl(host, 'del', 'large', '-w', 'json'));
+      await victim.etcd.etcdctl(host, 'compact', '--physical', String(header.revision));
+      await victim.etcd.etcdctl(host, 'defrag');
+    });
 
     async function recoverFullMember() {
       await expect(async () => {
-        for (;;) await victim.etcd.etcdctl(host, 'put', '/registry/configmaps/default/large', value);
+        for (let write = 0; ; write++) await victim.etcd.etcdctl(host, 'put', KEY, `${write}${PADDING}`);
       }).rejects.toThrow('database space exceeded');
+      const newest = await victim.read(host, KEY);
       await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
       await recover(host, []);
-      expect(await victim.read(host, '/registry/configmaps/default/large')).toBe(value);
+      expect(await victim.read(host, KEY)).toBe(newest);
       const [{ Status: status }] = JSON.parse(await victim.etcd.etcdctl(host, 'endpoint', 'status', '-w', 'json'));
       expect(status.header.revision).toBeGreaterThan(1e9);
       return status.dbSize;
@@ -168,7 +177,7 @@ describe('a single member behind a symlink, with a small quota', () => {
 
     test('is otherwise recovered without it', async () => {
       expect(await recoverFullMember()).toBeLessThan(1e6);
-      await victim.etcd.etcdctl(host, 'del', '/registry/configmaps/default/large');
+      await victim.etcd.etcdctl(host, 'del', KEY);
     });
   });
 
