@@ -79,6 +79,13 @@ describe('the keys of an API server', () => {
     expect(needs(ofSecrets(other), { key, count: 600 })).toMatchObject([{ values: 600, unreadable: 600, fault: 'wrong' }]);
   });
 
+  test('of aescbc are wrong even if they yield valid padding and a brace by chance', () => {
+    // With the wrong key, this is the first value of the series that does.
+    const value = encryptedValue(cbc, 'name-92286', PLAIN);
+    const other = { ...cbc, key: Buffer.alloc(32, 'other') };
+    expect(needs(ofSecrets(other), { value })).toMatchObject([{ unreadable: 1, fault: 'wrong' }]);
+  });
+
   test('with the same name are distinguished by their position', () => {
     const second = { ...cbc, key: Buffer.alloc(32, 'second') };
     expect(needs(ofSecrets(cbc, second), { key: second })).toMatchObject([{ key: 'one', places: [2], old: true }]);

@@ -2,7 +2,7 @@
  * Encrypts values as an API server does, with keys that the test chooses. Values from real servers are in
  * test/fixtures/encrypted-values.
  */
-import { createCipheriv, randomBytes } from 'node:crypto';
+import { createCipheriv, createHash } from 'node:crypto';
 import { basename, dirname } from 'node:path';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 
@@ -19,12 +19,14 @@ export function testKey(kind: TestKey['kind'], name: string, letter = name): Tes
 /** @param etcdKey the full key, which aesgcm authenticates */
 export function encryptedValue({ kind, name, key }: TestKey, etcdKey: string, plain: Buffer): Buffer {
   const prefix = Buffer.from(`k8s:enc:${kind}:v1:${name}:`);
+  // Values differ, and are the same in every run.
+  const digest = createHash('sha256').update(etcdKey).update(plain).digest();
   if (kind === 'secretbox') {
-    const nonce = randomBytes(24);
+    const nonce = digest.subarray(0, 24);
     return Buffer.concat([prefix, nonce, xsalsa20poly1305(key, nonce).encrypt(plain)]);
   }
   const isGcm = kind === 'aesgcm';
-  const start = randomBytes(isGcm ? 12 : 16);
+  const start = digest.subarray(0, isGcm ? 12 : 16);
   if (!isGcm) {
     const cipher = createCipheriv('aes-256-cbc', key, start);
     return Buffer.concat([prefix, start, cipher.update(plain), cipher.final()]);
