@@ -20,15 +20,17 @@ const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 const MAX_RETRIED_FILES = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORIES = /^test\/(integration|nodes)\//;
+/** The summary shows this much of an error. */
+const [ERROR_LINES, ERROR_COLUMNS] = [4, 300];
 
 interface Outcome {
   name: string;
   seconds: number;
   passed: number;
   failed: number;
-  /** The names of the failed tests. */
+  /** The failed tests, each with its file and its error. */
   failures: string[];
-  /** The names of the tests that passed only on retry. */
+  /** The tests that passed only on retry, in the same form. */
   flaky: string[];
   /** The tests that did not run, as `FILE: NAME`. */
   skipped: string[];
@@ -37,7 +39,13 @@ interface Outcome {
 interface Report {
   numPassedTests: number;
   numFailedTests: number;
-  testResults: { name: string; status: string; assertionResults: { fullName: string; status: string }[] }[];
+  testResults: {
+    name: string;
+    status: string;
+    /** The error outside the tests. */
+    message?: string;
+    assertionResults: { fullName: string; status: string; failureMessages?: string[] | null }[];
+  }[];
 }
 
 const { values, positionals: wanted } = parseArgs({
@@ -125,8 +133,17 @@ async function passesInIsolation(check: Check, { report }: RunResult): Promise<b
 }
 
 function failedTests(report: Report | undefined): string[] {
-  const tests = (report?.testResults ?? []).flatMap((file) => file.assertionResults);
-  return tests.filter(({ status }) => status === 'failed').map(({ fullName }) => fullName.trim());
+  return (report?.testResults ?? []).flatMap(({ name, assertionResults }) =>
+    assertionResults
+      .filter(({ status }) => status === 'failed')
+      .map(({ fullName, failureMessages }) => withError(`${relative(ROOT, name)}: ${fullName.trim()}`, failureMessages?.[0])),
+  );
+}
+
+/** Often only the end of a long log is kept, so the summary repeats the start of each error. */
+function withError(what: string, error = ''): string {
+  const lines = error.split('\n').filter((line) => line.trim() !== '');
+  return [what, ...lines.slice(0, ERROR_LINES).map((line) => line.slice(0, ERROR_COLUMNS))].join('\n  ');
 }
 
 /** A test skips itself if it is a case of `test:all`, or needs what setup cannot provide, such as root, mounts or IPv6. */
@@ -141,7 +158,7 @@ function skippedTests(report: Report | undefined): string[] {
 function failedFiles(report: Report | undefined): string[] {
   return (report?.testResults ?? [])
     .filter(({ status, assertionResults }) => status === 'failed' && assertionResults.every((test) => test.status !== 'failed'))
-    .map(({ name }) => relative(ROOT, name));
+    .map(({ name, message }) => withError(relative(ROOT, name), message));
 }
 
 /** Builds the binaries at low priority. If this fails, tests that wait for a binary set it up themselves and report the cause. */
@@ -182,8 +199,9 @@ function printSummary(all: Outcome[]): void {
       `${name.padEnd(12)} ${seconds.toFixed(1).padStart(7)} s  ${failed === 0 ? 'ok' : `FAILED (${failed})`}${passed > 1 ? `, ${passed} tests passed` : ''}`,
     );
   }
-  for (const name of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${name}`);
-  for (const name of all.flatMap(({ flaky }) => flaky)) console.log(`\nFLAKY: failed, then passed when retried in isolation: ${name}`);
+  for (const failure of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${failure}`);
+  for (const failure of all.flatMap(({ flaky }) => flaky))
+    console.log(`\nFLAKY: failed, then passed when retried in isolation: ${failure}`);
   const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
   const passed = all.reduce((sum, each) => sum + each.passed, 0);
   const failed = all.reduce((sum, each) => sum + each.failed, 0);

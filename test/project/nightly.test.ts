@@ -37,7 +37,8 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 const report = process.env.ETCD_WARDEN_REPORT;
 const passes = report.endsWith('-again.json');
 const status = passes ? 'passed' : 'failed';
-const file = { name: process.cwd() + '/test/nodes/a.test.ts', status, assertionResults: [{ fullName: 'it elects', status }] };
+const result = { fullName: 'it elects', status, failureMessages: passes ? [] : ['Error: no leader\\n    at a.test.ts:7'] };
+const file = { name: process.cwd() + '/test/nodes/a.test.ts', status, assertionResults: [result] };
 appendFileSync('calls', process.argv.slice(2).join(' ') + '\\n');
 writeFileSync(report, JSON.stringify({ numPassedTests: Number(passes), numFailedTests: Number(!passes), testResults: [file] }));
 process.exitCode = Number(!passes);
@@ -69,9 +70,9 @@ describe('a test that passes only on retry', () => {
     expect(calls).toEqual(['run --project nodes --shard=2/4', expect.not.stringContaining('--shard')]);
   });
 
-  test('is only listed in other runs', () => {
+  test('is only listed in other runs, with its file and its error', () => {
     const { status, stdout } = runWithFlakyTest('npm run test:all -- nodes');
-    expect(stdout).toMatch(/FLAKY: .*it elects/);
+    expect(stdout).toMatch(/FLAKY: .*test\/nodes\/a\.test\.ts: it elects\n +Error: no leader\n +at a\.test\.ts:7\n/);
     expect(stdout).toContain('1 passed, 0 failed');
     expect(status).toBe(0);
   });
