@@ -6,7 +6,12 @@ import { DurationReporter } from './tools/tests/durations.ts';
 // There are two workers, because the target hosts have two cores, and a three-member etcd per integration file already
 // uses more than that.
 /** These files mock modules, or use modules that keep state for the lifetime of the process. */
-const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/util/net/ca-certificates.test.ts'];
+const ISOLATED_TESTS = [
+  'src/platform/headroom/rule.test.ts',
+  'src/store/local/delete.test.ts',
+  'src/cli/output/terminal.test.ts',
+  'src/util/net/ca-certificates.test.ts',
+];
 /** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
 const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */
@@ -18,6 +23,7 @@ const UNIT_TIMEOUT_MS = 60_000;
 /** By default, `expect.poll` gives up after a second, and a busy host can pause a process for that long. */
 const PATIENT_POLL = { poll: { timeout: 20_000 } };
 const SEEDS = ['test/support/setup/seeds.ts'];
+const PROCESS_STATE = ['test/support/setup/process-state.ts'];
 const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
 const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
@@ -38,7 +44,7 @@ export default defineConfig({
           name: 'unit',
           include: ['src/**/*.test.ts', 'test/project/**/*.test.ts'],
           exclude: [...ISOLATED_TESTS, PROCESS_TESTS],
-          setupFiles: SEEDS,
+          setupFiles: [...PROCESS_STATE, ...SEEDS],
           // Test files share modules. The modules hold no state between tests, and reloading them for each file took a
           // third of the time.
           isolate: false,
@@ -66,7 +72,7 @@ export default defineConfig({
           name: 'integration',
           include: ['test/integration/**/*.test.ts', PROCESS_TESTS],
           globalSetup: 'test/support/setup/build-cli.ts',
-          setupFiles: ['test/support/setup/file-isolation.ts', ...PROGRAMS, 'test/support/setup/worker-heap.ts'],
+          setupFiles: ['test/support/setup/file-isolation.ts', ...PROCESS_STATE, ...PROGRAMS, 'test/support/setup/worker-heap.ts'],
           // As with unit tests, a short file spent most of its time reloading and recompiling the same modules.
           isolate: false,
           execArgv: LARGE_HEAP_FLAGS,

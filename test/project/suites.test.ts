@@ -31,3 +31,10 @@ test('npm test builds only one etcd and one S3 server', () => {
 test('each node test of test:slow exists', () => {
   expect(SHORT_NODES_FILES.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });
+
+test('a test file that shares its process neither mocks a module nor imports one for its side effects', () => {
+  const paths = listFiles(['--project', 'unit', '--project', 'integration']).map((line) => line.replace(/^\[\w+\] /, ''));
+  expect(paths.length).toBeGreaterThan(CORE_FILES.length);
+  const outlastsItsFile = /^import '|^\s*vi\.(?:mock|doMock)\(/m;
+  expect(paths.filter((path) => outlastsItsFile.test(readFileSync(join(ROOT, path), 'utf8')))).toEqual([]);
+});

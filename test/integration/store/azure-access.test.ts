@@ -13,7 +13,7 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
 import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/network/certificates.ts';
 import { startEntra, type Entra } from '../../support/stores/entra.ts';
-import '../../support/network/only-loopback.ts';
+import { allowOnlyLoopback } from '../../support/network/only-loopback.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
 const CONTAINER = 'logins';
@@ -22,6 +22,8 @@ let directory: string;
 let certificates: TestCertificates;
 let azurite: Azurite;
 let entra: Entra;
+
+beforeAll(allowOnlyLoopback);
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'azure-login-'));
@@ -168,7 +170,7 @@ describe('an identity', () => {
     const env = {
       AZURE_POD_IDENTITY_AUTHORITY_HOST: entra.identityEndpoint,
       SSL_CERT_FILE: certificates.tls.caFile,
-      NODE_OPTIONS: `--import=${join(import.meta.dirname, '../../support/network/only-loopback.ts')}`,
+      NODE_OPTIONS: `--import=${join(import.meta.dirname, '../../support/network/only-loopback-preload.ts')}`,
     };
     const { code, stdout, stderr } = await runWarden(
       [

@@ -1,14 +1,16 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test, vi } from 'vitest';
-import '../../../../test/support/network/only-loopback.ts';
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { allowOnlyLoopback } from '../../../../test/support/network/only-loopback.ts';
 import { loadConfig } from '../../../config/load/load.ts';
 import type { GsStoreConfig } from '../../../config/types.ts';
 import { tokenFailure } from './token-failure.ts';
 import { openTokens } from './tokens.ts';
 
 const config = loadConfig({ flags: { to: 'gs://bucket', gsRequestTimeout: '200ms' }, env: {} }).config.stores['gs'] as GsStoreConfig;
+
+beforeAll(allowOnlyLoopback);
 
 /** @returns the URL of the server */
 async function useMetadataServer(listener: RequestListener): Promise<string> {

@@ -1,0 +1,12 @@
+/** Runs before each unit and integration test file. One process runs many files, so each must find it as the first did. */
+import { afterAll, vi } from 'vitest';
+
+const environment = { ...process.env };
+
+// Vitest runs the first registered hook last. It restores spies itself.
+afterAll(() => {
+  vi.useRealTimers();
+  vi.unstubAllEnvs();
+  for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
+  Object.assign(process.env, environment);
+});
