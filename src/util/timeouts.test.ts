@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events';
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -64,6 +64,13 @@ test('a limited signal tells its own timeout from that of an outer signal', asyn
   const inner = abortAfter(60_000, undefined, outer);
   expect(await reasonOf(inner)).toBe(outer.reason);
   expect([isTimeUp(outer), isTimeUp(inner)]).toEqual([true, false]);
+});
+
+test.each([31, 365])('a timeout of %i days, which no timer can hold, does not pass at once', async (days) => {
+  const timeoutMs = days * 86_400_000;
+  const isAbortedSoon = (signal: AbortSignal): Promise<boolean> => sleep(20).then(() => signal.aborted);
+  expect(await isAbortedSoon(abortAfter(timeoutMs))).toBe(false);
+  expect(await withTimeout(timeoutMs, undefined, isAbortedSoon)).toBe(false);
 });
 
 test('a limited signal still times out after a garbage collection', async () => {

@@ -1,6 +1,9 @@
 /** Every timeout on a piece of work. Use `withTimeout`, unless the work ignores its signal or is not a single promise. */
 import { orAbort } from './waiting.ts';
 
+/** 24.8 days. With a longer delay, a timer fires at once or throws, so longer timeouts are shortened to this. */
+export const MAX_TIMER_MS = 2 ** 31 - 1;
+
 /** Runs `work` with a signal that aborts with `signal` or after the timeout. It leaves no timer or listener behind. */
 export async function withTimeout<T>(
   timeoutMs: number,
@@ -10,7 +13,7 @@ export async function withTimeout<T>(
 ): Promise<T> {
   const stop = new AbortController();
   const onAbort = (): void => stop.abort(signal?.reason);
-  const timer = setTimeout(() => stop.abort(reason()), timeoutMs);
+  const timer = setTimeout(() => stop.abort(reason()), Math.min(timeoutMs, MAX_TIMER_MS));
   if (signal?.aborted === true) onAbort();
   else signal?.addEventListener('abort', onAbort, { once: true });
   try {
@@ -54,7 +57,7 @@ const timeouts = new WeakMap<AbortSignal, AbortSignal>();
  * It is not for frequent calls: Node (24.21) retains it until the timeout, and nested ones forever, at 330 bytes each.
  */
 export function abortAfter(timeoutMs: number, ...signals: readonly (AbortSignal | undefined)[]): AbortSignal {
-  const timeout = AbortSignal.timeout(timeoutMs);
+  const timeout = AbortSignal.timeout(Math.min(timeoutMs, MAX_TIMER_MS));
   const others = signals.filter((signal) => signal !== undefined);
   const limited = others.length === 0 ? timeout : AbortSignal.any([...others, timeout]);
   timeouts.set(limited, timeout);

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { packConfig } from '../../config/pack.ts';
 import type { Config, StoreConfig } from '../../config/types.ts';
 import { readMounts } from '../../util/mounts.ts';
+import { MAX_TIMER_MS } from '../../util/timeouts.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { type ChildOptions, KILL_TIMEOUT_MS, describeJob, runInChild } from './child-process.ts';
 import type { DiskMonitor, ProbeDisk } from './disk-monitor.ts';
@@ -26,8 +27,6 @@ const STOP_SHARE = 0.3;
 const KILL_TIMEOUT_SHARE = 0.05;
 /** The stall timeout for a job that uses a hung disk. It is longer than the timeout of a disk operation (store/local/disk-timeout.ts). */
 const HUNG_DISK_STALL_TIMEOUT_MS = 3 * 60_000;
-/** A probe waits until its disk responds, so it uses the maximum timer delay. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Recorder jobs report every few seconds. */
 const RECORDER_STALL_TIMEOUT_MS = 5 * 60_000;
 /** One thread for each hung store disk, and enough for the other disks. Node has four by default. */
@@ -151,6 +150,7 @@ export function createDiskProbe(config: () => Config, logger: Logger): ProbeDisk
       signal,
       stopMs: () => 0,
       killTimeoutMs: () => config().daemon.graceMs * KILL_TIMEOUT_SHARE,
+      // A probe waits until its disk responds.
       stallMs: MAX_TIMER_MS,
     });
   };

@@ -216,6 +216,8 @@ describe('the key index', () => {
   test('is built by a scheduled backup that has time for it, and otherwise left to its job without a warning', async () => {
     for (const [name, timeLeftMs, isBuilt] of [
       ['in-time', 3_600_000, true],
+      ['monthly', 31 * 86_400_000, true],
+      ['yearly', 365 * 86_400_000, true],
       ['late', 1000, false],
     ] as const) {
       const subject = subjectIn(name);
