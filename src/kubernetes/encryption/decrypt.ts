@@ -12,8 +12,8 @@ const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16
 /** The protobuf magic prefix and the self-described CBOR tag. */
 const OBJECT_PREFIXES = [Buffer.from('k8s\0'), Buffer.from([0xd9, 0xd9, 0xf7])];
 const BRACE = 0x7b;
-/** The API server stores JSON without white space. A brace alone would match once in 256 attempts. */
-const PLAINTEXT_PREFIXES = [...OBJECT_PREFIXES, Buffer.from('{"')];
+/** The API server stores JSON without white space. A brace alone would match random bytes once in 256 attempts. */
+const STRICT_PREFIXES = [...OBJECT_PREFIXES, Buffer.from('{"')];
 
 /** Whether the API server could have written this plaintext. */
 export function isApiObject(plain: Buffer): boolean {
@@ -33,8 +33,9 @@ export function ciphertextPrefixOf(provider: Exclude<Provider, { kind: 'identity
 export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffer, sealed: Buffer): Buffer | undefined {
   const plain = orUndefined(() => OPEN[provider.kind](provider.key, sealed, key));
   if (plain === undefined) return undefined;
-  // With aescbc, a wrong key yields valid padding once in 256 attempts.
-  return PLAINTEXT_PREFIXES.some((prefix) => startsWith(plain, prefix)) ? plain : undefined;
+  // aescbc authenticates nothing, and a wrong key yields valid padding once in 256 attempts.
+  const isGenuine = provider.kind === 'aescbc' ? STRICT_PREFIXES.some((prefix) => startsWith(plain, prefix)) : isApiObject(plain);
+  return isGenuine ? plain : undefined;
 }
 
 const OPEN: Readonly<Record<'aesgcm' | 'aescbc' | 'secretbox', (secret: Buffer, sealed: Buffer, key: Buffer) => Buffer>> = {

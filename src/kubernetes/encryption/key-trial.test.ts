@@ -86,6 +86,11 @@ describe('the keys of an API server', () => {
     expect(needs(ofSecrets(other), { value })).toMatchObject([{ unreadable: 1, fault: 'wrong' }]);
   });
 
+  test.each([gcm, box])('of $kind, which authenticates, also read JSON with white space', (key) => {
+    const value = encryptedValue(key, '/registry/secrets/default/name-0', Buffer.from('{ "kind": "Secret" }'));
+    expect(needs(ofSecrets(key), { value })).toEqual([{ resource: 'secrets', provider: key.kind, key: key.name, values: 1, tried: 1 }]);
+  });
+
   test('with the same name are distinguished by their position', () => {
     const second = { ...cbc, key: Buffer.alloc(32, 'second') };
     expect(needs(ofSecrets(cbc, second), { key: second })).toMatchObject([{ key: 'one', places: [2], old: true }]);

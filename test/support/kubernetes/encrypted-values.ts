@@ -19,7 +19,7 @@ export function testKey(kind: TestKey['kind'], name: string, letter = name): Tes
 /** @param etcdKey the full key, which aesgcm authenticates */
 export function encryptedValue({ kind, name, key }: TestKey, etcdKey: string, plain: Buffer): Buffer {
   const prefix = Buffer.from(`k8s:enc:${kind}:v1:${name}:`);
-  // Values differ, and are the same in every run.
+  // The IV depends on the etcd key and the plaintext, so it is the same in every run.
   const digest = createHash('sha256').update(etcdKey).update(plain).digest();
   if (kind === 'secretbox') {
     const nonce = digest.subarray(0, 24);
