@@ -2,6 +2,7 @@ import { Cron } from 'croner';
 import fc from 'fast-check';
 import nodeCron from 'node-cron';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { collectGarbage } from '../../archive/free-memory.ts';
 import { checkCron, isTimeZone, runGaps, runsOf } from './cron.ts';
 
 const NOW = new Date('2026-06-01T10:07:00Z');
@@ -113,10 +114,14 @@ describe('cron expressions', () => {
   });
 
   test('the schedules of a hundred clusters need little memory', () => {
+    collectGarbage();
     const before = process.memoryUsage().heapUsed;
     const schedules = Array.from({ length: 500 }, () => runsOf('*/15 * * * *', 'UTC'));
     expect(new Set(schedules.map((runs) => runs.next(NOW.getTime())))).toEqual(new Set([Date.parse('2026-06-01T10:15:00Z')]));
+    collectGarbage();
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(10 * 2 ** 20);
+    // This keeps the schedules alive until they are measured.
+    expect(schedules).toHaveLength(500);
   });
 
   test('time zones are IANA names', () => {

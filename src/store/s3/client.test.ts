@@ -4,7 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListObjectsV2Command } from '@aws-sdk/client-s3';
-import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { allowOnlyLoopback } from '../../../test/support/network/only-loopback.ts';
 import { loadConfig } from '../../config/load/load.ts';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
@@ -16,6 +17,7 @@ const { signal } = new AbortController();
 const KEYS = 'aws_access_key_id = a\naws_secret_access_key = b\n';
 
 let directory: string;
+beforeAll(allowOnlyLoopback);
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'profile-'));
   for (const name of Object.keys(process.env)) if (/^AWS_|_proxy$/i.test(name)) vi.stubEnv(name, undefined);

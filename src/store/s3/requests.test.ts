@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
+import { allowOnlyLoopback } from '../../../test/support/network/only-loopback.ts';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
@@ -63,6 +64,8 @@ function callOf({ method, url = '' }: IncomingMessage): string {
   if (method === 'GET') return url.includes('list-type') ? 'List' : 'Get';
   return method === 'HEAD' ? 'Head' : 'Delete';
 }
+
+beforeAll(allowOnlyLoopback);
 
 beforeAll(async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -1,4 +1,4 @@
-/** Runs before each unit and integration test file. One process runs many files, so each must find it as the first did. */
+/** Runs before each unit and integration test file. One process runs many files, so each must leave its state unchanged. */
 import { afterAll, vi } from 'vitest';
 
 const environment = { ...process.env };
