@@ -8,6 +8,7 @@ import type { Cluster } from '../test/support/etcd/cluster.ts';
 import { until } from '../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../test/support/distant-schedule.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
 import { verdict } from './bounds.ts';
 import { listChildren, processUsage, table } from './measure.ts';
@@ -110,7 +111,7 @@ async function measureRound(cluster: Cluster, clusters: number, recorded: number
     };
   };
   try {
-    await using daemon = await startDaemon(config('0 0 1 1 *'), { program: EXECUTABLE, timeoutMs: 2 * INTERVAL_S * 1000 });
+    await using daemon = await startDaemon(config(DISTANT_SCHEDULE), { program: EXECUTABLE, timeoutMs: 2 * INTERVAL_S * 1000 });
     // A cluster without a backup gets its first backup immediately.
     await untilIdle(daemon, () => listBackupStarts(store).length >= clusters);
     const restMiB = readMemoryMiB(daemon.pid);

@@ -10,6 +10,7 @@ import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { until } from '../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
 import { guardProcess, removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../test/support/distant-schedule.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory } from './databases.ts';
 import { isWithin, verdict } from './bounds.ts';
@@ -172,7 +173,7 @@ async function startBenchDaemon(cluster: Cluster, work: string, recorded: boolea
       clusters: {
         bench: {
           endpoints: cluster.endpoints,
-          backup: { schedule: '0 0 1 1 *' },
+          backup: { schedule: DISTANT_SCHEDULE },
           maintenance: { enabled: false },
           ...(recorded && { changes: { keep: '1d', every: `${EVERY_S}s`, folder: join(work, 'changes') } }),
         },

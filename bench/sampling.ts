@@ -7,6 +7,7 @@ import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { product } from '../test/support/product.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../test/support/distant-schedule.ts';
 import { verdict } from './bounds.ts';
 import { processUsage, summarize, table } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
@@ -112,7 +113,7 @@ async function measureWithDaemon(cluster: Cluster, seconds: number): Promise<num
   await using daemon = await startDaemon(
     {
       // A backup is not part of sampling, so none is scheduled during the measurement.
-      clusters: { bench: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *' } } },
+      clusters: { bench: { endpoints: cluster.endpoints, backup: { schedule: DISTANT_SCHEDULE } } },
       stores: { disk: { type: 'local', path: join(work, 'store') } },
     },
     { program: EXECUTABLE },

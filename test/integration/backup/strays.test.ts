@@ -11,6 +11,7 @@ import { product } from '../../support/product.ts';
 import { type Daemon, startDaemon } from '../../support/run-warden.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 import type { Lock } from '../../../src/etcd/coordination/lock-renewal.ts';
 
 const KEYS = '/etcd-warden';
@@ -86,7 +87,7 @@ test('of two daemons that list the endpoints in different orders, exactly one is
   const daemons = await Promise.all(
     orders.map((endpoints, index) =>
       startDaemon({
-        clusters: { main: { endpoints, backup: { schedule: '0 0 1 1 *' } } },
+        clusters: { main: { endpoints, backup: { schedule: DISTANT_SCHEDULE } } },
         stores: { disk: { type: 'local', path: join(directory, `backups-${index}`) } },
         daemon: { grace: '5s' },
       }),

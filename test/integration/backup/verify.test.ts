@@ -16,6 +16,7 @@ import { product, type Product } from '../../support/product.ts';
 import { readManifest } from '../../support/restore/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 type VerifyRequest = Extract<JobRequest, { kind: 'verify' }>['request'];
 
@@ -125,7 +126,7 @@ describe('with one cluster', () => {
       },
       stores: { disk: { type: 'local', path: join(directory, 'backups') } },
     });
-    await using daemon = await startDaemon(configWith('0 0 1 1 *'));
+    await using daemon = await startDaemon(configWith(DISTANT_SCHEDULE));
     const count = (outcome: string): Promise<number | undefined> =>
       daemon.metric('etcd_warden_verifications_total', { outcome, level: 'proved', store: 'disk' });
     await until(

@@ -7,6 +7,7 @@ import { expireLease, LEADER, LOCK } from '../../support/etcd/leases.ts';
 import { freePorts, processesWith, until } from '../../support/processes.ts';
 import { runWarden, startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { temporaryDirectory, removeDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 let cluster: Cluster;
 let directory: string;
@@ -107,7 +108,7 @@ describe('the daemon, with a real etcd', () => {
   });
 
   test('SIGHUP applies a valid configuration, and logs the problems of an invalid one while keeping the old one', async () => {
-    await using daemon = await startDaemon(config({}, { schedule: '0 0 1 1 *' }));
+    await using daemon = await startDaemon(config({}, { schedule: DISTANT_SCHEDULE }));
     await backups(daemon, 0);
     daemon.reload({ ...config(), clusters: { main: { endpoints: [], backupp: {} } } });
     await until(
@@ -133,7 +134,7 @@ describe('the daemon, with a real etcd', () => {
     writeFileSync(tokenFile, `${token}\n`, { mode: 0o600 });
     const [port] = await freePorts(1);
     await using daemon = await startDaemon(
-      config({ api: { listen: `127.0.0.1:${port}`, tokenFile } }, { schedule: '0 0 1 1 *', catchUp: '0s' }),
+      config({ api: { listen: `127.0.0.1:${port}`, tokenFile } }, { schedule: DISTANT_SCHEDULE, catchUp: '0s' }),
     );
     const call = async (method: string, path: string): Promise<{ status: number; body: Record<string, unknown> }> => {
       const response = await fetch(`http://127.0.0.1:${port}/api/v1${path}`, { method, headers: { authorization: `Bearer ${token}` } });

@@ -8,6 +8,7 @@ import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { processesWith, until } from '../../support/processes.ts';
 import { startDaemon, type WardenConfig } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const etcd = program('etcd', '3.6');
 let cluster: Cluster;
@@ -28,7 +29,7 @@ function config(drill: Readonly<Record<string, unknown>>): WardenConfig {
       main: {
         endpoints: cluster.endpoints,
         coordinate: false,
-        backup: { schedule: '0 0 1 1 *', stores: ['disk'] },
+        backup: { schedule: DISTANT_SCHEDULE, stores: ['disk'] },
         drill: { schedule: '* * * * * *', sharedDisk: true, etcd, ...drill },
       },
     },
@@ -70,7 +71,7 @@ test('the daemon runs drills on schedule and is not ready after a failed drill, 
     expect(ready.status).toBe(503);
     expect(ready.body).toContain('drill-failed');
   }
-  await using restarted = await startDaemon(config({ schedule: '0 0 1 1 *' }));
+  await using restarted = await startDaemon(config({ schedule: DISTANT_SCHEDULE }));
   await until(
     async () => (await restarted.get('/readyz')).body.includes('drill-failed'),
     () => `the failed drill was lost in the restart:\n${restarted.output()}`,

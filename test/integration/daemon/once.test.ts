@@ -18,6 +18,7 @@ import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const MAINTENANCE = { settle: '0s', freeShare: '40%', minFree: '4MiB', minGain: '256KiB', emergencyKeepRevisions: 5 };
 const JSON_FIELDS = documentedFields(readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8')).get('run')!;
@@ -100,7 +101,7 @@ function notices(): string[] {
 
 describe('backups', () => {
   test('each run takes one and prunes, and only the first verifies', async () => {
-    const main = { retention: { keepLast: 1 }, verify: { schedule: '0 0 1 1 *' } };
+    const main = { retention: { keepLast: 1 }, verify: { schedule: DISTANT_SCHEDULE } };
     expect(await runOnce(0, { main })).toMatchObject({ backup: 'done', verification: 'done', maintenance: 'nothing', message: undefined });
     const first = backupsOn('disk');
 
@@ -146,7 +147,7 @@ describe('backups', () => {
     const path = join(directory, 'disk/main', backupsOn('disk')[0]!);
     writeFileSync(path, readFileSync(path).fill(7, 100, 120));
     const [port] = await freePorts(1);
-    const main = { endpoints: [`http://127.0.0.1:${port}`], verify: { schedule: '0 0 1 1 *' } };
+    const main = { endpoints: [`http://127.0.0.1:${port}`], verify: { schedule: DISTANT_SCHEDULE } };
     const others = { other: { endpoints: cluster.endpoints } };
     expect(await runOnce(1, { main, others })).toMatchObject({ backup: 'failed', maintenance: 'failed', verification: 'failed' });
     expect(notices()).toEqual(expect.arrayContaining(['firing backup-failed', 'firing verification-failed']));

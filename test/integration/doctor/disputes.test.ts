@@ -13,6 +13,7 @@ import { until } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const WRITES = 30;
 const UNDECIDED = [{ title: expect.stringContaining('change no member'), commands: [] }];
@@ -61,7 +62,7 @@ test.concurrent('two emptied hosts do not outvote the survivor until an operator
   expect(replaced).toMatchObject({ code: 14, stderr: expect.stringContaining('may be the real cluster') });
 
   await using daemon = await startDaemon({
-    clusters: { default: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *' } } },
+    clusters: { default: { endpoints: cluster.endpoints, backup: { schedule: DISTANT_SCHEDULE } } },
     stores: { disk: { type: 'local', path: store } },
   });
   await until(

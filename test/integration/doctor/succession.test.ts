@@ -24,6 +24,7 @@ import { until } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 interface Report {
   readonly findings: readonly { readonly code: string; readonly measured: string }[];
@@ -254,7 +255,13 @@ test.concurrent("a successor's daemon brings the record to the store and takes a
   await using daemon = await startDaemon({
     stateDir: join(directory, 'state'),
     clusters: {
-      default: { endpoints: [m1.endpoint], backup: { schedule: '0 0 1 1 *' }, verify: off, drill: off, maintenance: { enabled: false } },
+      default: {
+        endpoints: [m1.endpoint],
+        backup: { schedule: DISTANT_SCHEDULE },
+        verify: off,
+        drill: off,
+        maintenance: { enabled: false },
+      },
     },
     stores: { disk: { type: 'local', path: store } },
   });

@@ -7,6 +7,7 @@ import { createCa } from '../../support/network/certificates.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const TOKEN = 'correct-horse-battery-staple';
 const ca = createCa();
@@ -20,7 +21,7 @@ function config(hosts: readonly string[]): Record<string, unknown> {
   const path = (name: string): string => join(directory, name);
   return {
     api: { listen: `127.0.0.1:${port}`, tokenFile: path('token'), certFile: path('cert'), keyFile: path('key'), hosts },
-    clusters: { main: { endpoints: ['http://127.0.0.1:1'], backup: { schedule: '0 0 1 1 *' }, retention: { keepLast: 2 } } },
+    clusters: { main: { endpoints: ['http://127.0.0.1:1'], backup: { schedule: DISTANT_SCHEDULE }, retention: { keepLast: 2 } } },
     stores: { local: { type: 'local', path: path('store') } },
   };
 }

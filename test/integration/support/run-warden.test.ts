@@ -4,6 +4,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const store = temporaryDirectory('store');
 afterAll(() => removeDirectory(store));
@@ -29,7 +30,7 @@ describe('running etcd-warden', () => {
   test('starts a daemon, reads its probes, metrics and log, and stops it', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const config = {
-      clusters: { one: { endpoints: [cluster.endpoints[0]], backup: { stores: ['disk'], catchUp: '0s', schedule: '0 0 1 1 *' } } },
+      clusters: { one: { endpoints: [cluster.endpoints[0]], backup: { stores: ['disk'], catchUp: '0s', schedule: DISTANT_SCHEDULE } } },
       stores: { disk: { type: 'local', path: store } },
     };
     await using daemon = await startDaemon(config);
