@@ -94,6 +94,6 @@ function timeWithoutYear(month: string, day: string, clock: string, nowMs: numbe
   const year = new Date(nowMs).getUTCFullYear();
   const inYear = (which: number): number => Date.UTC(which, index, Number(day), hours, minutes, 0, Math.floor(seconds * 1000));
   // The host may be in a time zone that is ahead of UTC.
-  const time = inYear(year) > nowMs + 86_400_000 ? inYear(year - 1) : inYear(year);
+  const time = [year + 1, year, year - 1].map(inYear).find((each) => each <= nowMs + 86_400_000);
   return index >= 0 ? time : undefined;
 }
