@@ -1,10 +1,8 @@
 /** Waits for several stores, with a limited grace period for the slowest. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { asError } from '../errors.ts';
+import { MAX_TIMER_MS } from '../util/timeouts.ts';
 import type { Store } from './types.ts';
-
-/** This stays below 24.8 days, the limit of Node's timers. */
-const MAX_TIMER_MS = 60 * 60_000;
 
 export interface GracePeriod {
   /**
