@@ -1,10 +1,11 @@
 /** Finds the encryption configuration that a cluster's Kubernetes API server uses at present. */
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { basename, isAbsolute, join } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
 import type { KubernetesNeeds } from '../format/types.ts';
 import { type EncryptionConfiguration, parseConfiguration } from '../kubernetes/encryption/configuration.ts';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { readOwnAddresses } from '../util/own-addresses.ts';
 import { readText } from './instances/files.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './instances/pods.ts';
 import { listProcesses } from './instances/processes.ts';
@@ -94,8 +95,7 @@ function flagOf(argv: readonly string[], name: string): string {
 
 /** All addresses of this host count as one, because an API server usually connects to its member through the loopback. */
 function usesCluster(servers: string, urls: readonly string[]): boolean {
-  const addresses = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
-  const own = new Set(['localhost', hostname().toLowerCase(), ...addresses]);
+  const own = new Set(['localhost', hostname().toLowerCase(), ...readOwnAddresses()]);
   const addressOf = (text: string): string => {
     const url = URL.parse(text.includes('://') ? text : `http://${text}`);
     if (url === null) return text;

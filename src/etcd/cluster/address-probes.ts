@@ -4,7 +4,6 @@
  */
 import { lookup } from 'node:dns/promises';
 import type { RequestOptions } from 'node:http';
-import { networkInterfaces } from 'node:os';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
 import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
@@ -12,6 +11,7 @@ import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
 import { orUndefined, tryParseJson } from '../../util/fallback.ts';
+import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { compareNames } from '../../util/values.ts';
 import { probePort } from './port-state.ts';
 
@@ -201,7 +201,7 @@ export async function isListening(address: string, { signal, timeoutMs }: ProbeL
 export async function resolvesToThisHost(url: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
   const endpoint = parseEndpoint(url, false);
   if (isLoopback(endpoint)) return true;
-  const own = new Set(Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address) ?? []));
+  const own = readOwnAddresses();
   if (own.has(endpoint.host)) return true;
   const found = await raceTimeout(timeoutMs, signal, () => lookup(endpoint.host, { all: true })).catch(() => undefined);
   return found?.some(({ address }) => own.has(address)) === true;
