@@ -55,38 +55,96 @@ const STORE_STATUS: ReadonlySet<number> = new Set([412, 416, 507]);
 /** Simple servers send these without an error document. */
 const BARE_STATUS: ReadonlySet<number> = new Set([400, 404, 405, 409, 501]);
 
+/** What a response shows about its sender. */
+interface Signs extends RawResponse {
+  readonly root: string | undefined;
+  readonly contentType: string;
+  readonly hasHtmlType: boolean;
+  readonly isEmpty: boolean;
+  readonly sendsOwnHeaders: boolean;
+}
+
 /**
- * Garage and Cloudflare R2 send no headers of their own, and Swift calls its empty responses HTML, so no single sign
- * decides.
+ * No single sign fits all stores, so each kind of response has its own rule.
  * @param sendsOwnHeaders earlier responses of this store had headers of its own
  */
 export function isFromStore(response: RawResponse, sendsOwnHeaders: boolean): boolean {
-  const { asked, status, headers, body } = response;
-  const root = rootOf(body ?? '');
-  const isErrorDocument = root !== undefined && root !== 'html' && /<Code>/.test(body ?? '');
-  if (isErrorDocument || STORE_STATUS.has(status)) return true;
-  if (root === 'html') return false;
+  const signs = signsOf(response, sendsOwnHeaders);
+  if (isErrorDocument(signs)) return true;
+  if (STORE_STATUS.has(signs.status)) return true;
+  if (signs.root === 'html') return false;
 
-  const isSuccess = status < 300;
-  if (isSuccess && asked === 'listing') return LISTING_ROOT.test(root ?? '');
+  const isSuccess = signs.status < 300;
+  if (isSuccess && signs.asked === 'listing') return isListing(signs);
+  if (isSuccess && signs.asked === 'object') return isObject(signs);
+  if (hasOwnHeaders(signs)) return !isPageWithoutMarkup(signs);
+  return isSuccess ? isBareSuccess(signs) : isBareError(signs);
+}
 
-  const type = headers['content-type'] ?? '';
-  const isHtml = /html/i.test(type);
-  const isEmpty = (body ?? '').trim() === '';
-  if (isSuccess && asked === 'object') {
-    // A web server sends an ETag with a static page too.
-    if (hasOwnHeaders(response)) return !isHtml || headers['etag'] !== undefined;
-    const isPage = isHtml || (sendsOwnHeaders && type.startsWith('text/'));
-    return !isPage && (headers['etag'] ?? headers['last-modified']) !== undefined;
-  }
-  if (hasOwnHeaders(response)) return isEmpty || !isHtml || root !== undefined;
-  if (!isEmpty) return isSuccess && DOCUMENT_ROOT.test(root ?? '');
+function signsOf(response: RawResponse, sendsOwnHeaders: boolean): Signs {
+  const { headers, body = '' } = response;
+  const contentType = headers['content-type'] ?? '';
+  return {
+    ...response,
+    root: rootOf(body),
+    contentType,
+    hasHtmlType: /html/i.test(contentType),
+    isEmpty: body.trim() === '',
+    sendsOwnHeaders,
+  };
+}
 
-  const mayBeSimpleServer = !sendsOwnHeaders && !isHtml;
-  if (isSuccess) return status === 204 || headers['etag'] !== undefined || mayBeSimpleServer;
+/** All stores describe an error in XML with a code. Amazon S3 may do so with status 200. */
+function isErrorDocument({ root, body = '' }: Signs): boolean {
+  return root !== undefined && root !== 'html' && body.includes('<Code>');
+}
+
+/** S3 and Google send `List...`, and Azure `EnumerationResults`. The SDKs would take anything else for an empty store. */
+function isListing({ root = '' }: Signs): boolean {
+  return LISTING_ROOT.test(root);
+}
+
+/** Garage and Cloudflare R2 send an object without headers of their own, but with an ETag or a date. */
+function isObject(signs: Signs): boolean {
+  const { headers, hasHtmlType, contentType, sendsOwnHeaders } = signs;
+  const hasEtag = headers['etag'] !== undefined;
+  // An object may have been stored as HTML.
+  if (hasOwnHeaders(signs)) return !hasHtmlType || hasEtag;
+  // A web server sends an ETag with a static page too.
+  const isPage = hasHtmlType || (sendsOwnHeaders && contentType.startsWith('text/'));
+  if (isPage) return false;
+  return hasEtag || headers['last-modified'] !== undefined;
+}
+
+/** The content type alone does not make a page: Swift calls its empty responses HTML. */
+function isPageWithoutMarkup({ hasHtmlType, isEmpty, root }: Signs): boolean {
+  return hasHtmlType && !isEmpty && root === undefined;
+}
+
+/** Garage and Cloudflare R2 confirm a request without headers of their own. */
+function isBareSuccess(signs: Signs): boolean {
+  const { isEmpty, root = '', status, headers } = signs;
+  if (!isEmpty) return DOCUMENT_ROOT.test(root);
+  const isDeletion = status === 204;
+  const isUpload = headers['etag'] !== undefined;
+  return isDeletion || isUpload || mayBeSimpleServer(signs);
+}
+
+/** An error has no document after HEAD. Garage still declares XML, and Cloudflare R2 sends only the status. */
+function isBareError(signs: Signs): boolean {
+  const { isEmpty, body, status, hasHtmlType, contentType } = signs;
+  if (!isEmpty) return false;
   const isHead = body === undefined;
-  if (isHead && !isHtml && type.includes('xml')) return true;
-  return mayBeSimpleServer && (BARE_STATUS.has(status) || (isHead && status === 403));
+  const declaresXml = !hasHtmlType && contentType.includes('xml');
+  if (isHead && declaresXml) return true;
+  if (!mayBeSimpleServer(signs)) return false;
+  const isDeniedHead = isHead && status === 403;
+  return isDeniedHead || BARE_STATUS.has(status);
+}
+
+/** Amazon S3, Google, Azure and MinIO mark every response, so an unmarked one is not theirs. */
+function mayBeSimpleServer({ sendsOwnHeaders, hasHtmlType }: Signs): boolean {
+  return !sendsOwnHeaders && !hasHtmlType;
 }
 
 function hasOwnHeaders({ headers }: RawResponse): boolean {
