@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { diagnoseProxy, faultError } from './faults.ts';
 import { routeOf } from './http-agent.ts';
-import { isFromStore, ProxyResponse, type RawResponse } from './responder.ts';
+import { isFromStore, ProxyResponse, type RawResponse, watchResponder } from './responder.ts';
 
 const HTML = { 'content-type': 'text/html' };
 const TEXT = { 'content-type': 'text/plain' };
@@ -49,6 +49,22 @@ describe('a response', () => {
     ['a static text', 'object', 200, { ...TEXT, etag: '"e"' }],
   ])('that is %s without the headers that this store always sends does not', (...[, asked, status, headers, body]: Case) => {
     expect(isFromStore({ asked, status, headers, body }, true)).toBe(false);
+  });
+});
+
+describe('a bare error after an upload', () => {
+  function headAfter(header: string): () => void {
+    const responder = watchResponder();
+    responder.requireStore({ asked: 'other', status: 200, headers: { etag: '"e"', [header]: '1' }, body: '' });
+    return () => responder.requireStore({ asked: 'object', status: 404, headers: TEXT, body: undefined });
+  }
+
+  test.each(['x-amz-version-id', 'x-amz-checksum-crc32', 'x-request-id'])('with only %s comes from the store', (header) => {
+    expect(headAfter(header)).not.toThrow();
+  });
+
+  test.each(['x-amz-request-id', 'x-ms-request-id', 'x-guploader-uploadid'])('with %s comes from a proxy', (header) => {
+    expect(headAfter(header)).toThrow(ProxyResponse);
   });
 });
 

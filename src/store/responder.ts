@@ -35,12 +35,12 @@ export interface Responder {
 
 export function watchResponder(): Responder {
   let hasResponded = false;
-  let sendsOwnHeaders = false;
+  let marksEveryResponse = false;
   return {
     requireStore(response) {
-      if (!isFromStore(response, sendsOwnHeaders)) throw new ProxyResponse(response);
+      if (!isFromStore(response, marksEveryResponse)) throw new ProxyResponse(response);
       hasResponded = true;
-      sendsOwnHeaders ||= hasOwnHeaders(response);
+      marksEveryResponse ||= hasRequestId(response);
     },
     hasResponded: () => hasResponded,
   };
@@ -48,6 +48,8 @@ export function watchResponder(): Responder {
 
 /** CloudFront, which is a proxy, adds `x-amz-cf-*`. */
 const OWN_HEADER = /^x-(?:amz-(?!cf-)|(?:ms|goog|guploader|oss|cos|obs|tos|minio)-)/;
+/** Only this header is on every response of a store. Cloudflare R2 has none, but sends `x-amz-version-id` after an upload. */
+const REQUEST_ID = /-request-id$|^x-guploader-uploadid$/;
 const LISTING_ROOT = /^(?:List|EnumerationResults$)/;
 const DOCUMENT_ROOT = /(?:Result|Results|Response|Output|Configuration|Retention|LegalHold)$/;
 /** These refer to the conditions of the request, or to free space, even if a proxy has replaced the body. */
@@ -61,15 +63,15 @@ interface Signs extends RawResponse {
   readonly contentType: string;
   readonly hasHtmlType: boolean;
   readonly isEmpty: boolean;
-  readonly sendsOwnHeaders: boolean;
+  readonly marksEveryResponse: boolean;
 }
 
 /**
  * No single sign fits all stores, so each kind of response has its own rule.
- * @param sendsOwnHeaders earlier responses of this store had headers of its own
+ * @param marksEveryResponse earlier responses of this store had a request ID
  */
-export function isFromStore(response: RawResponse, sendsOwnHeaders: boolean): boolean {
-  const signs = signsOf(response, sendsOwnHeaders);
+export function isFromStore(response: RawResponse, marksEveryResponse: boolean): boolean {
+  const signs = signsOf(response, marksEveryResponse);
   if (isErrorDocument(signs)) return true;
   if (STORE_STATUS.has(signs.status)) return true;
   if (signs.root === 'html') return false;
@@ -81,7 +83,7 @@ export function isFromStore(response: RawResponse, sendsOwnHeaders: boolean): bo
   return isSuccess ? isBareSuccess(signs) : isBareError(signs);
 }
 
-function signsOf(response: RawResponse, sendsOwnHeaders: boolean): Signs {
+function signsOf(response: RawResponse, marksEveryResponse: boolean): Signs {
   const { headers, body = '' } = response;
   const contentType = headers['content-type'] ?? '';
   return {
@@ -90,7 +92,7 @@ function signsOf(response: RawResponse, sendsOwnHeaders: boolean): Signs {
     contentType,
     hasHtmlType: /html/i.test(contentType),
     isEmpty: body.trim() === '',
-    sendsOwnHeaders,
+    marksEveryResponse,
   };
 }
 
@@ -106,12 +108,12 @@ function isListing({ root = '' }: Signs): boolean {
 
 /** Garage and Cloudflare R2 send an object without headers of their own, but with an ETag or a date. */
 function isObject(signs: Signs): boolean {
-  const { headers, hasHtmlType, contentType, sendsOwnHeaders } = signs;
+  const { headers, hasHtmlType, contentType, marksEveryResponse } = signs;
   const hasEtag = headers['etag'] !== undefined;
   // An object may have been stored as HTML.
   if (hasOwnHeaders(signs)) return !hasHtmlType || hasEtag;
   // A web server sends an ETag with a static page too.
-  const isPage = hasHtmlType || (sendsOwnHeaders && contentType.startsWith('text/'));
+  const isPage = hasHtmlType || (marksEveryResponse && contentType.startsWith('text/'));
   if (isPage) return false;
   return hasEtag || headers['last-modified'] !== undefined;
 }
@@ -143,12 +145,16 @@ function isBareError(signs: Signs): boolean {
 }
 
 /** Amazon S3, Google, Azure and MinIO mark every response, so an unmarked one is not theirs. */
-function mayBeSimpleServer({ sendsOwnHeaders, hasHtmlType }: Signs): boolean {
-  return !sendsOwnHeaders && !hasHtmlType;
+function mayBeSimpleServer({ marksEveryResponse, hasHtmlType }: Signs): boolean {
+  return !marksEveryResponse && !hasHtmlType;
 }
 
 function hasOwnHeaders({ headers }: RawResponse): boolean {
   return Object.keys(headers).some((name) => OWN_HEADER.test(name));
+}
+
+function hasRequestId({ headers }: RawResponse): boolean {
+  return Object.keys(headers).some((name) => OWN_HEADER.test(name) && REQUEST_ID.test(name));
 }
 
 /** Returns the name of the first element, `html` for any web page, or undefined if the text is no markup. */
