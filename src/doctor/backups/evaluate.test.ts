@@ -115,3 +115,15 @@ test('a failed attempt is a warning, with the number of attempts and a hint', ()
     { code: 'backup-failed', measured: 'the last 3 backup attempts failed: m1 does not respond; start it' },
   ]);
 });
+
+test('a listing that fails in etcd-warden itself is not blamed on the stores', () => {
+  const listingError = { code: 'failed', message: 'system error 97' };
+  const neverListed = evaluate({ listingError, inventory: undefined, newest: undefined, newestComplete: undefined });
+  const stores = [{ store: 'disk', newestVerifiedMs: NOW, missing: 0, error: listingError }];
+  const listedEarlier = evaluate({ listingError, inventory: inventory({ stores }) });
+  const cause = {
+    measured: expect.stringContaining('own listing job failed on this host: system error 97'),
+    remedy: expect.stringContaining("daemon's log"),
+  };
+  expect([...neverListed, ...listedEarlier]).toMatchObject([cause, cause]);
+});

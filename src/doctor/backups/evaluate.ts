@@ -14,6 +14,7 @@ import { evaluateLosses } from './losses.ts';
 const CLOCK_SKEW_MS = 5 * 60_000;
 /** The maximum number of IDs in a finding. `list` shows all of them. */
 const MAX_SHOWN_IDS = 3;
+const JOB_FAULT_REMEDY = remedyWithNote("Fix the reported cause: the daemon's log has the details.", 'The stores may be intact.');
 
 export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, inventory, disagreement, unaccepted, foreign } = facts;
@@ -94,7 +95,10 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, newestComplete, inventory, maxAgeMs, counted = 'complete' } = facts;
   const unlisted = unlistedText(facts);
   if (newestComplete === undefined) {
-    if (unlisted !== undefined) return [{ code: 'backups-unknown', measured: `the newest ${counted} backup is unknown: ${unlisted}` }];
+    if (unlisted !== undefined) {
+      const measured = `the newest ${counted} backup is unknown: ${unlisted}${lastFailure(facts)}`;
+      return [{ code: 'backups-unknown', measured, ...(jobFaultOf(facts) !== undefined && JOB_FAULT_REMEDY) }];
+    }
     return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${lastFailure(facts)}` }];
   }
   const { id, timeMs } = newestComplete;
@@ -110,9 +114,18 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
   return [{ code: 'future-backup', subject: id, measured }];
 }
 
+/** Describes a listing that failed in etcd-warden itself. The errors of a store have their own codes, or leave the job running. */
+function jobFaultOf({ listingError }: BackupFacts): string | undefined {
+  if (listingError?.code !== 'failed' && listingError?.code !== 'job-crashed') return undefined;
+  return `etcd-warden's own listing job failed on this host: ${failureText(listingError)}`;
+}
+
 /** Undefined if every store was listed. */
-function unlistedText({ inventory, listingError }: BackupFacts): string | undefined {
-  if (listingError !== undefined) return `the stores cannot be listed: ${failureText(listingError)}`;
+function unlistedText(facts: BackupFacts): string | undefined {
+  const { inventory, listingError } = facts;
+  const jobFault = jobFaultOf(facts);
+  if (jobFault !== undefined) return jobFault;
+  if (inventory === undefined && listingError !== undefined) return `the stores cannot be listed: ${failureText(listingError)}`;
   const failures = (inventory?.stores ?? []).flatMap(({ store, error }) =>
     error === undefined ? [] : [`store ${store} cannot be listed: ${failureText(error)}`],
   );
@@ -128,7 +141,9 @@ function lastFailure({ lastError }: BackupFacts): string {
   return lastError === undefined ? '' : `; the last attempt failed: ${lastError.message} (${lastError.code})`;
 }
 
-function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
+function evaluateStores(facts: BackupFacts, nowMs: number): Finding[] {
+  const { inventory, newest, maxAgeMs } = facts;
+  const jobFault = jobFaultOf(facts);
   return (inventory?.stores ?? []).flatMap(({ store, error, missing, newestVerifiedMs }): Finding[] => {
     if (error !== undefined) {
       // This is usually a disk that is not mounted. Retries do not help, so report it before the backups get too old.
@@ -136,6 +151,15 @@ function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: num
         return [{ code: 'store-missing', subject: store, measured: `store ${store}: ${failureText(error)}` }];
       // A slow store has not failed: the inventory just did not wait for it.
       if (error.code === 'store-slow') return [];
+      if (jobFault !== undefined)
+        return [
+          {
+            code: 'store-unreachable',
+            subject: store,
+            measured: `store ${store} was not checked, because ${jobFault}`,
+            ...JOB_FAULT_REMEDY,
+          },
+        ];
       return [{ code: 'store-unreachable', subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
     }
     // A single missing copy is either still being made, or so old that retention will soon remove it.

@@ -23,7 +23,7 @@ export interface BackupFacts {
   readonly counted?: 'complete' | 'verified';
   /** The latest inventory of the stores. Undefined if the daemon has not listed them yet. */
   readonly inventory: StoresInventory | undefined;
-  /** Why the daemon has no inventory, if every attempt has failed. */
+  /** Why the daemon's last inventory job failed as a whole. */
   readonly listingError?: Failure | undefined;
   readonly disagreement: BackupInventory['proof']['disagreement'];
   readonly drills: DrillFacts;

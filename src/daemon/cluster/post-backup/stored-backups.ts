@@ -8,7 +8,7 @@ import { timeOfId } from '../../../format/ids.ts';
 export interface StoredBackups {
   /** The latest inventory of the stores. */
   readonly inventory: BackupInventory | undefined;
-  /** Why there is no inventory, if every attempt has failed. */
+  /** Why the last inventory job failed as a whole. */
   readonly listingError?: Failure | undefined;
   readonly newest: InventoryBackup | undefined;
   readonly newestComplete: InventoryBackup | undefined;
@@ -30,6 +30,7 @@ export const NOTHING_STORED: StoredBackups = {
 export function withBackup(before: StoredBackups, result: BackupResult, backup: InventoryBackup): StoredBackups {
   return {
     inventory: before.inventory,
+    listingError: before.listingError,
     newest: backup,
     newestComplete: result.outcome === 'complete' ? backup : before.newestComplete,
     unaccepted: unacceptedAfter(result, before),
@@ -82,7 +83,7 @@ export function withListingError(before: StoredBackups, error: ErrorDetails): St
   const { inventory } = before;
   if (inventory === undefined) return { ...before, listingError: error };
   const stores = inventory.stores.map((store) => ({ ...store, missing: 0, error: store.error ?? error }));
-  return { ...before, inventory: { ...inventory, stores } };
+  return { ...before, listingError: error, inventory: { ...inventory, stores } };
 }
 
 export function newer(a: InventoryBackup | undefined, b: InventoryBackup | undefined): InventoryBackup | undefined {
