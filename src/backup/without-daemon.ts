@@ -34,14 +34,11 @@ export async function backUpTo(
   { prune }: { readonly prune: boolean },
   context: JobContext,
 ): Promise<BackupAndPruning> {
-  const { config, logger, signal } = context;
+  const { config, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
   // Sweep before the snapshot, because the backup may need the space that the leftovers occupy.
-  const sweep = async (listed: Catalog): Promise<void> => {
-    await sweepListed(stores, listed, context).catch((error: unknown) => {
-      signal.throwIfAborted();
-      logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
-    });
+  const sweep = async (listed: Catalog, limited: AbortSignal): Promise<void> => {
+    await sweepListed(stores, listed, { ...context, signal: limited });
   };
   const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, sweep);
   const maxAgeMs = maxAgeFor(backup, backups);

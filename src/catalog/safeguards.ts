@@ -94,10 +94,11 @@ export function lastOfTheirKind(
   });
 }
 
+/** Files whose check has failed may be incomplete, so they do not replace those of an earlier backup. */
+const DOUBTFUL_FILES: ReadonlySet<string> = new Set(['file-unread', 'files-of-other-cluster', 'files-unchecked']);
+
 function hasCompleteFiles({ manifest: { warnings } }: Backup): boolean {
-  return (
-    filesGapOf(warnings).filesGap === undefined && warnings.every(({ code }) => code !== 'file-unread' && code !== 'files-of-other-cluster')
-  );
+  return filesGapOf(warnings).filesGap === undefined && !warnings.some(({ code }) => DOUBTFUL_FILES.has(code));
 }
 
 function lostPaths(before: Manifest['files'], now: Manifest['files']): string[] {

@@ -33,6 +33,7 @@ import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Succession } from '../../format/succession.ts';
 import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
+import { runAdvisory, uncheckedOf } from '../advisory.ts';
 
 /** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
 export interface BackupInventory {
@@ -125,6 +126,8 @@ export interface InventoryBackup {
   readonly suspect: string | undefined;
   readonly kubernetes?: KubernetesNeeds | undefined;
   readonly filesGap?: FilesGap;
+  /** The findings that this backup could not check. */
+  readonly unchecked?: readonly string[];
 }
 
 /** Adds the limits that only the cluster's settings and the files of this host show. */
@@ -135,7 +138,8 @@ export async function reviewLimits(
 ): Promise<KeptKeys> {
   const { backups } = catalog;
   const conflicts = lifecycleConflictsOf(catalog, cluster.retention, cluster.changes);
-  const { limits, notes } = await reviewKeptKeys(backups, cluster, context.signal);
+  const keys = await runAdvisory('kept-keys', context, (signal) => reviewKeptKeys(backups, cluster, signal));
+  const { limits, notes } = keys.kind === 'answered' ? keys.answer : { limits: [keys.warning], notes: [] };
   const dropped = await readDropped(cluster.name, backups, context);
   return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits, ...conflicts, ...dropped], notes };
 }
@@ -302,5 +306,15 @@ function newestReadable(backups: readonly Backup[]): string | undefined {
 
 function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, kubernetes, warnings }, suspect }: Backup): InventoryBackup {
   const needs = kubernetes === undefined ? {} : { kubernetes };
-  return { id, timeMs, revision, plainBytes: plain.bytes, storedBytes: stored.bytes, suspect, ...needs, ...filesGapOf(warnings) };
+  return {
+    id,
+    timeMs,
+    revision,
+    plainBytes: plain.bytes,
+    storedBytes: stored.bytes,
+    suspect,
+    ...needs,
+    ...filesGapOf(warnings),
+    ...uncheckedOf(warnings),
+  };
 }

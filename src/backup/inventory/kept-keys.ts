@@ -7,6 +7,7 @@ import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { longestKeptMs, policyOn } from '../../retention/stores.ts';
 import { plural } from '../../util/plural.ts';
 import type { BackupLimit } from './limits.ts';
+import { runAdvisory } from '../advisory.ts';
 
 export interface KeptKeys {
   /** One entry for each key that is gone. */
@@ -66,12 +67,10 @@ export async function describeLackingKeys(
 ): Promise<string[]> {
   const { keys = [], configuration } = backup?.manifest.kubernetes ?? {};
   if (backup === undefined || cluster?.kubernetes.checkKeys !== true || keys.length === 0) return [];
-  const lacking = await findLackingKeys(
-    keys.filter(({ fault }) => fault === undefined),
-    backup,
-    cluster,
-    signal,
-  );
+  const usable = keys.filter(({ fault }) => fault === undefined);
+  const advice = await runAdvisory('kept-keys', { signal }, (limited) => findLackingKeys(usable, backup, cluster, limited));
+  if (advice.kind === 'failed') return [advice.warning.message];
+  const lacking = advice.answer;
   const from = configuration?.stored === 'yes' ? 'from the files that are stored with this backup ' : '';
   return [...new Set([...lacking.keys].map(plainNameOf))].map(
     (name) =>

@@ -13,6 +13,7 @@ export interface BackupLimit {
     | 'backup-unproved'
     | 'encryption-key-missing'
     | 'encryption-key-removed'
+    | 'encryption-keys-untried'
     | 'backups-dropped'
     | 'store-filling'
     | 'backups-hidden'

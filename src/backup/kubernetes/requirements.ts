@@ -1,7 +1,7 @@
 /**
  * Checks during a backup whether a new control plane could read it: tries the API server's encryption keys on the
  * encrypted values, and compares stored certificates and keys with the data. Decrypted values never leave the memory of
- * this process. A failure here never fails the backup.
+ * this process.
  */
 import { hostname } from 'node:os';
 import { collectGarbage } from '../../archive/free-memory.ts';
@@ -56,38 +56,31 @@ const GC_THRESHOLD_BYTES = 24 * 2 ** 20;
 /** Limits the problems listed in a warning. `show` lists all of them. */
 const MAX_LISTED_PROBLEMS = 3;
 
-/** @returns undefined if there is nothing to report. Throws only when the signal aborts */
+/** @returns undefined if there is nothing to report */
 export async function findRequirements(
   attempt: Pick<AttemptResult, 'scanResult' | 'file'>,
   options: RequirementsOptions,
 ): Promise<KubernetesNeeds | undefined> {
   const { scanResult } = attempt;
-  const { cluster, context, warn } = options;
+  const { cluster, warn } = options;
   if ('failure' in scanResult || !cluster.kubernetes.checkKeys || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
-  try {
-    const needs = await checkRequirements(scanResult, attempt.file, options);
-    const faults = needs === undefined ? [] : describeFaults(needs);
-    const more = faults.length > MAX_LISTED_PROBLEMS ? `; and ${faults.length - MAX_LISTED_PROBLEMS} more` : '';
-    if (faults.length > 0)
-      warn(
-        'encryption-key-missing',
-        `a restored API server would be unable to read some data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
-      );
-    for (const { path, what, outcome } of needs?.files ?? [])
-      if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
-    if (needs?.configuration?.stored === 'no' && cluster.kubernetes.checkFiles)
-      warn(
-        'encryption-config-not-stored',
-        `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: add it to backup.files, or set kubernetes.checkFiles: false if you keep it elsewhere`,
-      );
-    if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
-    return needs;
-  } catch (error) {
-    context.signal.throwIfAborted();
-    const untried = asError(error).message;
-    warn('encryption-keys-untried', `the encryption keys were not tested: ${untried}`);
-    return { untried };
-  }
+  const needs = await checkRequirements(scanResult, attempt.file, options);
+  const faults = needs === undefined ? [] : describeFaults(needs);
+  const more = faults.length > MAX_LISTED_PROBLEMS ? `; and ${faults.length - MAX_LISTED_PROBLEMS} more` : '';
+  if (faults.length > 0)
+    warn(
+      'encryption-key-missing',
+      `a restored API server would be unable to read some data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
+    );
+  for (const { path, what, outcome } of needs?.files ?? [])
+    if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
+  if (needs?.configuration?.stored === 'no' && cluster.kubernetes.checkFiles)
+    warn(
+      'encryption-config-not-stored',
+      `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: add it to backup.files, or set kubernetes.checkFiles: false if you keep it elsewhere`,
+    );
+  if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
+  return needs;
 }
 
 const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {

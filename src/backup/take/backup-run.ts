@@ -49,8 +49,8 @@ export interface TakenBackup {
 }
 
 export interface BackupHooks {
-  /** Called before the backup needs any space. */
-  readonly afterListing: ((catalog: Catalog) => Promise<void>) | undefined;
+  /** Removes leftovers before the backup needs any space. Its failure is only a warning. */
+  readonly afterListing: ((catalog: Catalog, signal: AbortSignal) => Promise<void>) | undefined;
   /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */
   readonly onRelatives?: (relatives: Relatives) => void;
 }

@@ -6,6 +6,8 @@ import { abortAfter } from '../../util/timeouts.ts';
 import type { AttemptResult } from './snapshot/attempt.ts';
 import type { StoreResult } from './stores/uploads.ts';
 import type { BackupRun } from './backup-run.ts';
+import { runAdvisory } from '../advisory.ts';
+import { remainingMs } from './advise.ts';
 
 /** Enough to sort and upload the key index of a few million records. */
 const MIN_INDEX_TIME_MS = 30_000;
@@ -18,13 +20,19 @@ export function wantsKeyIndex({ request, cluster }: BackupRun): boolean {
   return request.index !== 'later' || isOnlyChanceToIndex(cluster);
 }
 
-/** A store that does not get the index causes only a warning. */
+/** Never rejects, even after an abort: the backup is published. */
 export async function buildKeyIndex(
   run: BackupRun,
   manifest: Manifest,
   attempt: AttemptResult,
   results: readonly StoreResult[],
 ): Promise<void> {
+  const advice = await runAdvisory('key-index', { maxMs: remainingMs(run) }, () => buildAndUpload(run, manifest, attempt, results));
+  if (advice.kind === 'failed') run.warn(advice.warning.code, advice.warning.message);
+}
+
+/** A store that does not get the index causes only a warning. */
+async function buildAndUpload(run: BackupRun, manifest: Manifest, attempt: AttemptResult, results: readonly StoreResult[]): Promise<void> {
   if (!wantsKeyIndex(run) || 'failure' in attempt.scanResult) return;
   const records = await attempt.endScan();
   if (isLeftToDaemon(run, { hasRecords: records !== undefined })) return;

@@ -21,6 +21,7 @@ import { findV2Data } from './snapshot/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
 import { hasClientRecords } from './snapshot/client-records.ts';
+import { advise } from './advise.ts';
 
 export interface RunningChecks {
   /** Compares the snapshot with earlier backups and the change log. */
@@ -31,8 +32,8 @@ export interface RunningChecks {
   readonly sides: SideChoice | undefined;
   /** The end of the change log, if there is one. */
   readonly lastRecorded: Promise<LastRecorded | undefined>;
-  readonly sharedDeviceCheck: Promise<void>;
-  readonly v2DataWarning: Promise<string | undefined>;
+  /** Resolves when the advisory steps that run during the stream have added their warnings. */
+  readonly advised: Promise<unknown>;
   /** The checks keep their temporary files here. */
   readonly directory: string;
 }
@@ -50,9 +51,11 @@ interface ReceivedBackup {
 export async function startChecks(run: SnapshotRun, sides: SideChoice | undefined, directory: string): Promise<RunningChecks> {
   const { request, cluster, access, view, catalog, assignment, context } = run;
   const { signal } = context;
-  // This reads a file for every process, so the stream does not wait for it.
-  const sharedDeviceCheck = warnOfSharedDevice(run, directory);
-  const v2DataWarning = findV2Data(access, view, signal);
+  // These read a file for every process and query every member, so the stream does not wait for them.
+  const advised = Promise.allSettled([
+    advise(run, 'shared-device', () => warnOfSharedDevice(run, directory)),
+    advise(run, 'v2-data', (limited) => warnOfV2Data(run, limited)),
+  ]);
   const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
   const identityRevision = await ensureIdentityRevision(run);
   const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, context);
@@ -66,7 +69,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
     random: randomBytes,
     signal,
   });
-  return { historyCheck, proof, sides, lastRecorded, sharedDeviceCheck, v2DataWarning, directory };
+  return { historyCheck, proof, sides, lastRecorded, advised, directory };
 }
 
 /** Gathers the facts for the manifest. The proof comes last, because the members compute their hashes in the meantime. */
@@ -74,13 +77,13 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const { historyCheck } = checks;
   const { streamed, files } = received;
   const { attempt } = streamed;
-  await checks.sharedDeviceCheck;
+  await checks.advised;
   await historyCheck.recordFingerprints(attempt.db, attempt.head);
   const isIntact = !('failure' in attempt.scanResult);
   const isEmpty = isIntact && !(await hasClientRecords(attempt.db, run.cluster.keyPrefix, run.context.signal));
   const storedFiles = await files?.waitForArchive();
   const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
-  await warnOfRestoreLimits(run, checks, received);
+  await warnOfRestoreLimits(run, received);
   const verdict = await finishProof(run, checks, streamed);
 
   const { assignment, history } = historyCheck;
@@ -98,6 +101,11 @@ async function warnOfSharedDevice({ cluster, view, warnings, context }: Snapshot
   context.logger.info({ code: 'shared-device' }, warning);
 }
 
+async function warnOfV2Data({ access, view, warn }: SnapshotRun, signal: AbortSignal): Promise<void> {
+  const warning = await findV2Data(access, view, signal);
+  if (warning !== undefined) warn('v2-data-not-backed-up', warning);
+}
+
 /** Returns the revision of our identity key. Without it, only records written by clients are compared with the last backup. */
 async function ensureIdentityRevision({ coordination, view, context }: SnapshotRun): Promise<bigint | undefined> {
   if (coordination === undefined || isMajorityDown(view)) return undefined;
@@ -111,17 +119,16 @@ async function ensureIdentityRevision({ coordination, view, context }: SnapshotR
 }
 
 /** Reports what will make a restore fail or incomplete, although the snapshot is intact. */
-async function warnOfRestoreLimits(run: SnapshotRun, checks: RunningChecks, { id, streamed }: ReceivedBackup): Promise<void> {
-  const v2Data = await checks.v2DataWarning;
-  if (v2Data !== undefined) run.warn('v2-data-not-backed-up', v2Data);
-
+async function warnOfRestoreLimits(run: SnapshotRun, { id, streamed }: ReceivedBackup): Promise<void> {
   const etcdVersion = streamed.candidate.status.version;
   const { storageVersion } = streamed.attempt.head;
   const release = newerReleaseWarning({ id, etcdVersion, storageVersion });
   if (release !== undefined) run.warn('etcd-too-new', release);
 
-  const { limits } = await reviewKeptKeys(run.catalog.backups, run.cluster, run.context.signal);
-  for (const { message } of limits) run.warn('encryption-key-removed', message);
+  await advise(run, 'kept-keys', async (signal) => {
+    const { limits } = await reviewKeptKeys(run.catalog.backups, run.cluster, signal);
+    for (const { message } of limits) run.warn('encryption-key-removed', message);
+  });
 }
 
 /** Waits for the hashes of the members, and adds what is known about diverged members. */

@@ -4,6 +4,8 @@ import type { BackupFiles } from '../files/files.ts';
 import type { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import type { AttemptResult } from './snapshot/attempt.ts';
 import type { SnapshotRun } from './backup-run.ts';
+import { failureOf } from '../advisory.ts';
+import { advise } from './advise.ts';
 
 /** @returns undefined without `backup.files`. The caller must close the result. */
 export async function startReadingHostFiles(run: SnapshotRun, id: string): Promise<BackupFiles | undefined> {
@@ -28,14 +30,26 @@ export async function findKubernetesRequirements(
   const isKubernetes = !('failure' in scanResult) && (scanResult.kubernetes || scanResult.encryptedAtRest);
   if (!isKubernetes && files === undefined) return undefined;
 
-  const { findFilesGap } = await import('../files/completeness.ts');
-  const isRequired = isKubernetes && cluster.kubernetes.checkFiles;
-  const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isRequired, context.signal, files?.flagFiles);
-  if (gap !== undefined) warn(gap.code, gap.message);
+  await advise(run, 'host-files', async (signal) => {
+    const { findFilesGap } = await import('../files/completeness.ts');
+    const isRequired = isKubernetes && cluster.kubernetes.checkFiles;
+    const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isRequired, signal, files?.flagFiles);
+    if (gap !== undefined) warn(gap.code, gap.message);
+  });
   if (!isKubernetes) return undefined;
 
-  const { findRequirements } = await import('../kubernetes/requirements.ts');
-  return findRequirements(attempt, { cluster, urls: clientUrlsOf(run), files, scratchDirectory: directory, context, warn });
+  const advice = await advise(run, 'encryption-keys', async (signal) => {
+    const { findRequirements } = await import('../kubernetes/requirements.ts');
+    const options = { cluster, urls: clientUrlsOf(run), files, scratchDirectory: directory, context: { ...context, signal }, warn };
+    return findRequirements(attempt, options);
+  });
+  if (advice.kind === 'answered') return advice.answer;
+  // That step also finds files of another cluster, for which retention would keep an earlier backup.
+  if (files !== undefined) {
+    const { code, message } = failureOf('host-files', advice.reason);
+    warn(code, message);
+  }
+  return { untried: advice.reason };
 }
 
 function clientUrlsOf({ access, view }: SnapshotRun): string[] {

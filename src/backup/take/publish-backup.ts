@@ -30,6 +30,8 @@ export interface UnpublishedBackup {
   readonly key: string;
   readonly snapshot: CheckedSnapshot;
   readonly files: BackupFiles | undefined;
+  /** Publishing adds the stores that have the manifest, or may still get it. */
+  readonly manifestSentTo: Set<Store>;
 }
 
 export interface PublishedBackup {
@@ -106,7 +108,7 @@ async function publishOnStores(
 ): Promise<StoreResult[]> {
   const { destinations } = run;
   const { signal, logger, progress, yieldSignal } = run.context;
-  const { manifest, signer, key, files } = backup;
+  const { manifest, signer, key, files, manifestSentTo } = backup;
   const { uploads, uploadTo, encoded } = backup.snapshot.streamed.attempt;
   progress({ step: 'publish', message: 'waiting for the stores' });
 
@@ -122,6 +124,7 @@ async function publishOnStores(
     manifest,
     signer,
     key,
+    manifestSentTo,
     stores: run.stores,
     logger,
     signal,

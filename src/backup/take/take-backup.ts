@@ -30,6 +30,8 @@ import { chooseSources, receiveFromAnyMember } from './receive.ts';
 import { StoreSpace } from './space.ts';
 import { prepareTarget } from './target.ts';
 import { clusterText } from '../../util/names.ts';
+import { advise } from './advise.ts';
+import { discardUploads } from './stores/discard.ts';
 
 /** @throws WardenError when no store has the backup */
 export async function takeBackup(
@@ -82,7 +84,7 @@ async function backUpIfNeeded(
   const reused = reuseConcurrentBackup(run, assignment, initialView);
   if (reused !== undefined) return { result: reused, catalog };
 
-  await run.hooks.afterListing?.(catalog);
+  await advise(run, 'leftovers', async (limited) => run.hooks.afterListing?.(catalog, limited));
   const signal = AbortSignal.any([context.signal, lock.signal]);
   const snapshotRun = { ...run, view, catalog, assignment, context: { ...context, signal } };
   const space = new StoreSpace(snapshotRun);
@@ -96,6 +98,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
   const checks = await startChecks(run, sources.sides, target.spoolDirectory);
   let files: BackupFiles | undefined;
   let streamed: StreamedSnapshot | undefined;
+  const manifestSentTo = new Set<Store>();
   try {
     files = await startReadingHostFiles(run, id);
     // The uploads run during the stream, and complete only if the snapshot is accepted.
@@ -105,9 +108,9 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
 
     const signer = openSigner(run);
     warnOfLessProtection(run, signer, snapshot.files);
-    await space.warnIfFilling(streamed.attempt.encoded);
+    await advise(run, 'space-forecast', () => space.warnIfFilling(snapshot.streamed.attempt.encoded));
     const manifest = buildManifest(run, id, snapshot);
-    const backup = { manifest, signer, key: target.key, snapshot, files };
+    const backup = { manifest, signer, key: target.key, snapshot, files, manifestSentTo };
     const published = await publishBackup(run, backup, space);
     await clearRefusals(run.catalog, run.context);
 
@@ -118,6 +121,8 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     checks.proof.close();
     await files?.close();
     await streamed?.attempt.dispose();
+    const hasOrphanedUploads = streamed !== undefined && manifestSentTo.size === 0;
+    if (hasOrphanedUploads) await discardUploads(target.stores, { cluster: run.cluster.name, id, key: target.key }, run.context.logger);
   }
 }
 

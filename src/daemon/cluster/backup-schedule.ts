@@ -1,4 +1,5 @@
 /** Takes the backups of one cluster, on schedule and on API request. */
+import { uncheckedOf } from '../../backup/advisory.ts';
 import type { BackupResult } from '../../backup/backup.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
@@ -339,6 +340,7 @@ export class BackupSchedule {
       suspect,
       kubernetes,
       ...filesGapOf(warnings),
+      ...uncheckedOf(warnings),
     });
     if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
     this.#reportBackup(result);

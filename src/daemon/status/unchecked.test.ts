@@ -54,3 +54,10 @@ test('after a restart, backup-failed stays open until any process has taken a ba
   expect(isOpen({ cluster: 'prod', code: 'backup-failed', sinceMs: NOW + 1 })).toBe(true);
   expect(isOpen({ cluster: 'prod', code: 'backup-failed', sinceMs: NOW - 1 })).toBe(false);
 });
+
+test('a failed advisory step of a backup or a listing resolves none of its findings', () => {
+  const inventory = inventoryResult(NOW, { limits: [{ code: 'encryption-keys-untried', message: 'timed out' }] });
+  expect(isUnchecked('encryption-key-removed', { inventory })).toBe(true);
+  expect(isUnchecked('store-filling', { inventory })).toBe(false);
+  expect(isUnchecked('store-filling', { newest: { ...inventory.newest!, unchecked: ['store-filling'] } })).toBe(true);
+});

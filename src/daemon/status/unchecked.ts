@@ -2,6 +2,7 @@
  * Decides which problems of a cluster could not be checked. Notifications and `etcd_warden_finding` do not resolve those.
  * A check that the configuration turns off is not among them: its problems would never end. Pure.
  */
+import { uncheckedOf } from '../../backup/advisory.ts';
 import type { Config } from '../../config/types.ts';
 import { isLeftToDoctor } from '../../doctor/assessment/monitored.ts';
 import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
@@ -59,6 +60,7 @@ export function uncheckedIn(
       mayBeDeadVoter(problem, status) ||
       (isDoctorScheduled && isMissedByDoctor(problem.code, status)) ||
       isInUnlistedStore(problem, status) ||
+      isMissedByAdvisoryStep(problem.code, status) ||
       awaitsFirstResult(problem, status)
     );
   };
@@ -98,6 +100,12 @@ function isInUnlistedStore({ code, subjects = [] }: Problem, { backupsOff, inven
   if (listed.length === 0) return true;
   const isAboutListedStores = subjects.length > 0 && subjects.every((subject) => listed.includes(subject));
   return STORE_CODES.has(code) && !isAboutListedStores;
+}
+
+function isMissedByAdvisoryStep(code: string, { newest, inventory }: ClusterStatus): boolean {
+  const byBackup = newest?.unchecked ?? [];
+  const byListing = uncheckedOf(inventory?.limits ?? []).unchecked ?? [];
+  return byBackup.includes(code) || byListing.includes(code);
 }
 
 /** These problems are results of jobs, which a daemon does not have after a restart or an election. */

@@ -209,3 +209,12 @@ describe('the stores of a backup', () => {
     });
   });
 });
+
+test('a manifest whose request had no clear response may still arrive, but a rejected one cannot', async () => {
+  const [a, b] = [memoryStore('a'), memoryStore('b')];
+  a.fail('put', new WardenError('store-unavailable', 'no response'));
+  b.fail('put', new WardenError('store-denied', 'access denied'));
+  const manifestSentTo = new Set<Store>();
+  await publishEach([stored('a'), stored('b')], { ...publishOptions([a, b]), manifestSentTo });
+  expect([...manifestSentTo]).toEqual([a]);
+});

@@ -21,6 +21,8 @@ export interface PublishOptions {
   readonly signer: Signer | undefined;
   readonly key: string;
   readonly stores: readonly Store[];
+  /** Receives the stores that have the manifest, or may still get it because a request had no clear response. */
+  readonly manifestSentTo?: Set<Store>;
   readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly progress: (event: ProgressEvent) => void;
@@ -100,7 +102,7 @@ async function publishOrMakeRoom(uploaded: UploadResult, body: Buffer, options: 
 async function publishOne(
   { object, ...result }: UploadResult,
   body: Buffer,
-  { manifest, key, stores, logger, signal, progress, beforeManifest }: PublishOptions,
+  { manifest, key, stores, logger, signal, progress, beforeManifest, manifestSentTo }: PublishOptions,
 ): Promise<StoreResult> {
   const store = stores.find((candidate) => candidate.name === result.store);
   if (object === undefined || store === undefined) return result;
@@ -108,10 +110,14 @@ async function publishOne(
     await confirmStored(object, key, manifest.stored, store, { signal, progress });
     await beforeManifest?.(store);
     crashPoint('before-manifest');
+    signal.throwIfAborted();
+    manifestSentTo?.add(store);
     await store.put(manifestKey(manifest.cluster, manifest.id, manifest.revision), body, { signal });
     return result;
   } catch (thrown) {
     const error = errorDetails(thrown);
+    const isRejected = error.code === 'store-denied' || error.code === 'disk-full';
+    if (isRejected) manifestSentTo?.delete(store);
     if (!signal.aborted) logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to publish the backup');
     return { store: result.store, outcome: 'failed', error };
   }
