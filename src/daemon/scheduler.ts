@@ -1,7 +1,7 @@
 /** Drives all configured clusters: it calls each controller's `tick` whenever work may be due. */
 import { createHash } from 'node:crypto';
 import { packConfig } from '../config/pack.ts';
-import { storeLocationsOf } from '../config/store-locations.ts';
+import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
 import type { Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
@@ -28,6 +28,7 @@ export class Scheduler {
   readonly #controllers = new Map<string, ClusterController>();
   /** Per cluster: the locations of its stores. */
   readonly #storeLocations = new Map<string, string>();
+  readonly #storeIds = new Map<string, readonly string[]>();
   /** Per cluster: a hash of the configuration that its recorder receives. */
   readonly #settings = new Map<string, string>();
   #wake = new AbortController();
@@ -51,6 +52,7 @@ export class Scheduler {
       const locations = storeLocationsOf(cluster, stores);
       const storesChanged = this.#storeLocations.get(name) !== locations;
       this.#storeLocations.set(name, locations);
+      this.#storeIds.set(name, storeIdsOf(cluster.backup.stores, stores));
       const settings = cluster.changes.keepMs === undefined ? '' : settingsOf(name, config);
       const settingsChanged = this.#settings.get(name) !== settings;
       this.#settings.set(name, settings);
@@ -62,7 +64,7 @@ export class Scheduler {
         continue;
       }
       const ports = { ...this.#ports, logger: logger.child({ cluster: name }), wake: () => this.wake() };
-      const controller = new ClusterController(cluster, stateDir, ports);
+      const controller = new ClusterController(cluster, stateDir, ports, () => this.#storeIds.get(name) ?? []);
       controller.onConfigLoaded(config.file, fileDigest);
       await controller.open();
       this.#controllers.set(name, controller);

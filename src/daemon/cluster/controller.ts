@@ -24,7 +24,7 @@ import { CutSchedule } from './quota/cut-schedule.ts';
 import type { OpenStatusClient } from './quota/size-probe.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
-import { drillStateFile, slotStateFile } from './state-files.ts';
+import { drillStateFile, slotStateFile, type StoreIds } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
@@ -88,7 +88,7 @@ export class ClusterController {
   #leadership: LeadershipState | undefined;
   #resign: () => Promise<void> = () => Promise.resolve();
 
-  constructor(config: ClusterConfig, stateDir: string, ports: ControllerPorts) {
+  constructor(config: ClusterConfig, stateDir: string, ports: ControllerPorts, storeIds?: StoreIds) {
     const { name } = config;
     const context: ClusterContext = { ...ports, leadership: () => this.#leadership, stopping: this.#stopping.signal };
     this.#ports = ports;
@@ -102,12 +102,12 @@ export class ClusterController {
     this.#schedule = new BackupSchedule(config, {
       ...context,
       postBackupTasks: this.#postBackupTasks,
-      stateFile: slotStateFile(stateDir, name),
+      stateFile: slotStateFile(stateDir, name, storeIds),
       onNoSpace: () => void this.observe(),
     });
     this.#repair = new Repair(config, { ...context, postBackupTasks: this.#postBackupTasks, schedule: this.#schedule });
     this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
-    this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name) });
+    this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name, storeIds) });
     this.#recording = new RecorderSupervisor(config, context, {
       backupNow: () => this.#schedule.backupNow(),
       changed: () => this.#postBackupTasks.start(),
@@ -133,7 +133,7 @@ export class ClusterController {
       countChanges: ports.electionCounter?.(() => this.#config, this.#stopping.signal),
     });
     this.#doctorRuns = new DoctorSchedule(config, context);
-    this.#protection = new ProtectionTracker({ ...context, state: protectionStateFile(stateDir, name) });
+    this.#protection = new ProtectionTracker({ ...context, state: protectionStateFile(stateDir, name, storeIds) });
     this.#succession = new SuccessionMonitor(config, {
       ...context,
       assess: ports.assess,

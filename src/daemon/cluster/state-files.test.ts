@@ -121,3 +121,11 @@ describe('the leader history', () => {
     });
   });
 });
+
+test('a slot that another daemon with the same cluster name has handled for other stores is still due', async () => {
+  const state = { handled: [[1000, 1000] as const], lastDueMs: 1000, pending: undefined };
+  const fileFor = (...storeIds: string[]) => slotStateFile(directory, 'shared', () => storeIds);
+  await fileFor('a').write(state);
+  expect(await fileFor('b').read()).toEqual({ state: EMPTY_SLOT_STATE, problem: expect.stringContaining('its own stateDir') as string });
+  expect((await fileFor('a', 'added').read()).state).toEqual(state);
+});

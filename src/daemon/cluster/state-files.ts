@@ -18,6 +18,9 @@ export interface StateFile<State> {
   write(state: State): Promise<void>;
 }
 
+/** Returns `storeIdsOf` for the stores of the cluster, which a reload can change. */
+export type StoreIds = () => readonly string[];
+
 /** Keyed by store. */
 export type DrillState = ReadonlyMap<string, DrillSummary>;
 
@@ -25,8 +28,9 @@ const SCHEMA = 1;
 /** A file has a few hundred bytes per store. */
 const MAX_FILE_LENGTH = 256 * 1024;
 
-export function slotStateFile(stateDir: string, cluster: string): StateFile<SlotState> {
+export function slotStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<SlotState> {
   return stateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
+    storeIds,
     empty: EMPTY_SLOT_STATE,
     encode: ({ handled, lastDueMs }) => ({ handled, lastDueMs: lastDueMs ?? null }),
     decode: ({ handled, lastDueMs }) => {
@@ -36,8 +40,9 @@ export function slotStateFile(stateDir: string, cluster: string): StateFile<Slot
   });
 }
 
-export function drillStateFile(stateDir: string, cluster: string): StateFile<DrillState> {
+export function drillStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<DrillState> {
   return stateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
+    storeIds,
     empty: new Map(),
     encode: (state) => ({ stores: [...state.values()] }),
     decode: ({ stores }) =>
@@ -46,12 +51,14 @@ export function drillStateFile(stateDir: string, cluster: string): StateFile<Dri
 }
 
 interface Codec<State> {
+  /** Set this if the state describes backups. Another daemon may use the same name and state directory for another etcd. */
+  readonly storeIds?: StoreIds | undefined;
   readonly empty: State;
   readonly encode: (state: State) => object;
   readonly decode: (value: Readonly<Record<string, unknown>>) => State | undefined;
 }
 
-export function stateFile<State>(path: string, cluster: string, { empty, encode, decode }: Codec<State>): StateFile<State> {
+export function stateFile<State>(path: string, cluster: string, { storeIds, empty, encode, decode }: Codec<State>): StateFile<State> {
   return {
     async read() {
       let text: string;
@@ -62,11 +69,22 @@ export function stateFile<State>(path: string, cluster: string, { empty, encode,
         return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
       }
       const value = text.length > MAX_FILE_LENGTH ? undefined : tryParseJson(text);
+      if (isRecord(value) && areOtherStores(value['storeIds'], storeIds?.() ?? []))
+        return { state: empty, problem: `${path} describes other stores. If two daemons run on this host, give each its own stateDir` };
       const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
       return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
     },
-    write: (state) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(state) })}\n`, { synced: true }),
+    write: (state) =>
+      replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, storeIds: storeIds?.(), ...encode(state) })}\n`, {
+        synced: true,
+      }),
   };
+}
+
+/** A store that was added or removed does not count. Files of 1.5.0 and earlier name no stores. */
+function areOtherStores(saved: unknown, current: readonly string[]): boolean {
+  if (!Array.isArray(saved) || saved.length === 0 || current.length === 0) return false;
+  return !current.some((id) => saved.includes(id));
 }
 
 function isDrillHistory(value: unknown): value is DrillSummary {

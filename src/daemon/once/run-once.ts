@@ -1,6 +1,7 @@
 /** Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners. */
 import type { BackupResult } from '../../backup/backup.ts';
 import type { ClusterConfig } from '../../config/types.ts';
+import { storeIdsOf } from '../../config/store-locations.ts';
 import type { JobContext } from '../../context.ts';
 import { evaluateDisks } from '../../doctor/disks/evaluate.ts';
 import { readMemberDisks } from '../../doctor/disks/gather.ts';
@@ -132,7 +133,7 @@ async function runCluster(
   services: Pick<ControllerPorts, 'clock' | 'metrics' | 'queue'>,
   { config, logger, signal }: JobContext,
 ): Promise<FinishedCluster> {
-  const controller = new ClusterController(withoutDaemonWork(cluster), config.stateDir, {
+  const ports: ControllerPorts = {
     ...services,
     logger: logger.child({ cluster: cluster.name }),
     random: Math.random,
@@ -141,7 +142,9 @@ async function runCluster(
     observe: observeWithClient,
     readQuota: readQuotaFromMetrics,
     assess: assessWithClient,
-  });
+  };
+  const storeIds = storeIdsOf(cluster.backup.stores, config.stores);
+  const controller = new ClusterController(withoutDaemonWork(cluster), config.stateDir, ports, () => storeIds);
   // A derived signal, because one listener for each of many clusters would look like a leak.
   const stopping = AbortSignal.any([signal]);
   const stop = (): void => void controller.close();
