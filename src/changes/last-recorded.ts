@@ -7,7 +7,8 @@ import { asError } from '../errors.ts';
 import { subOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
 import { raceTimeout } from '../util/timeouts.ts';
-import { changesDirectory, readRecordingState } from './recorder-state.ts';
+import { changesDirectory, listOtherDirectories } from './local-directory.ts';
+import { readRecordingState, readRecordingStates, type RecordingState } from './recorder-state.ts';
 import { withChangesStores } from './cluster-changes.ts';
 import { readSegments, type ReadSegmentOptions } from './segments/read-segments.ts';
 import { readStoredChanges, type StoredSegment } from './segments/stored-segments.ts';
@@ -33,22 +34,25 @@ const READ_TIMEOUT_MS = 10_000;
 export async function readLastRecorded(
   stores: readonly Store[],
   cluster: ClusterConfig,
+  generationId: string,
   { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
 ): Promise<LastRecorded | undefined> {
-  const local = await readLastLocal(config, cluster);
+  const local = lastRecordedOf(await readLocalState(config, cluster, generationId), cluster);
   if (local !== undefined) return local;
   const reading = raceTimeout(READ_TIMEOUT_MS, signal, (limited) => readLastStored(stores, cluster, { config, logger, signal: limited }));
   return reading.catch(() => undefined);
 }
 
-async function readLastLocal(config: Config, cluster: ClusterConfig): Promise<LastRecorded | undefined> {
-  const {
-    clusterId = '',
-    generationId,
-    recorded = 0n,
-    records = [],
-    ended,
-  } = (await readRecordingState(changesDirectory(config, cluster))) ?? {};
+/** A command may have other endpoints or stores than the daemon. It then recognizes the daemon's state by its generation. */
+async function readLocalState(config: Config, cluster: ClusterConfig, generationId: string): Promise<RecordingState | undefined> {
+  const own = await readRecordingState(changesDirectory(config, cluster));
+  if (own !== undefined) return own;
+  const others = await readRecordingStates(await listOtherDirectories(config, cluster));
+  return others.find((state) => (state.ended ?? state).generationId === generationId);
+}
+
+function lastRecordedOf(state: RecordingState | undefined, cluster: ClusterConfig): LastRecorded | undefined {
+  const { clusterId = '', generationId, recorded = 0n, records = [], ended } = state ?? {};
   const salt = saltOf({ cluster: cluster.name, clusterId: ended?.clusterId ?? clusterId });
   if (ended !== undefined) return { generationId: ended.generationId, revision: ended.recorded, records: ended.records, salt, ended: true };
   return generationId === undefined || records.length === 0 ? undefined : { generationId, revision: recorded, records, salt, ended: false };

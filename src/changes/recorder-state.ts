@@ -1,13 +1,9 @@
-/**
- * The local directory of a recorder: `<changes.folder>/<cluster>`. It holds changes that are not in all stores yet, and
- * `state.json`, from which a recorder resumes even if no store responds.
- */
+/** `state.json` in the local directory of a recorder. With it, a recorder resumes even if no store responds. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { changesRoot } from '../config/scratch-directory.ts';
-import type { ClusterConfig, Config } from '../config/types.ts';
 import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-names.ts';
 import { replaceSmallFile } from '../store/local/small-file.ts';
+import { compareBigints } from '../util/values.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
 
 /** A request for a full backup. */
@@ -44,13 +40,6 @@ export interface EndedHistory {
   readonly records: readonly string[];
 }
 
-export function changesDirectory(
-  { stateDir }: Pick<Config, 'stateDir'>,
-  { name, changes }: Pick<ClusterConfig, 'name' | 'changes'>,
-): string {
-  return join(changesRoot({ stateDir }, { changes }), name);
-}
-
 interface StoredState extends WithStoredNames<Omit<RecordingState, 'ended'>> {
   readonly schema: number;
   readonly ended?: WithStoredNames<EndedHistory> | undefined;
@@ -76,6 +65,12 @@ export async function readRecordingState(directory: string): Promise<RecordingSt
   } catch {
     return undefined;
   }
+}
+
+/** Returns the usable states in these directories, the one with the highest revision first. */
+export async function readRecordingStates(directories: readonly string[]): Promise<RecordingState[]> {
+  const states = await Promise.all(directories.map(readRecordingState));
+  return states.filter((state) => state !== undefined).toSorted((a, b) => compareBigints(b.recorded, a.recorded));
 }
 
 /** @throws the file system error */

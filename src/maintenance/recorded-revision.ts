@@ -1,7 +1,8 @@
 /** Finds the last revision in a cluster's change log. Compaction must not go past it. */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { changesDirectory, readRecordingState } from '../changes/recorder-state.ts';
+import { changesDirectory } from '../changes/local-directory.ts';
+import { readRecordingState } from '../changes/recorder-state.ts';
 import { readStoredChanges, type StoredSegment } from '../changes/segments/stored-segments.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

@@ -58,7 +58,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
   ]);
   const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
   const identityRevision = await ensureIdentityRevision(run);
-  const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, context);
+  const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, assignment.generationId, context);
   const historyCheck = new HistoryCheck({
     catalog,
     view,

@@ -6,7 +6,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { withStores } from '../../store/stores.ts';
 import type { StoreNote } from '../../store/types.ts';
-import { changesDirectory } from '../recorder-state.ts';
+import { changesDirectory, listOtherDirectories } from '../local-directory.ts';
 import { type JoinOptions, type JoinResult, joinSegments } from './join.ts';
 import { trimPlainCopies } from './plaintext-copies.ts';
 
@@ -47,6 +47,7 @@ export async function joinChanges(
     }
     return done;
   });
-  await trimPlainCopies(directory, now().getTime());
+  // The plaintext of an earlier configuration must expire too.
+  for (const each of [directory, ...(await listOtherDirectories(config, cluster))]) await trimPlainCopies(each, now().getTime());
   return results;
 }

@@ -7,6 +7,7 @@ import type { JobContext } from '../../context.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
+import { changesDirectory } from '../local-directory.ts';
 import { deliverChanges } from './deliver.ts';
 import { encodeRecord, SEGMENT_SCHEMA } from '../segments/frames.ts';
 import { LocalSegment } from './local-segment.ts';
@@ -56,15 +57,16 @@ test('changes of an earlier recorder wait until the store accepts them, and the 
     progress: () => undefined,
     now: () => new Date(),
   };
+  const local = changesDirectory(config, config.clusters[cluster.name]!);
   const deliver = () => deliverChanges({ cluster: cluster.name }, context);
-  await record(join(changes, cluster.name, 'old.tape'), 2n, HOUR);
-  await record(join(changes, cluster.name, 'new.tape'), 3n, 0);
+  await record(join(local, 'old.tape'), 2n, HOUR);
+  await record(join(local, 'new.tape'), 3n, 0);
   writeFileSync(store, 'not a directory');
   expect(await deliver()).toEqual({ waiting: 2 });
   rmSync(store);
   mkdirSync(store);
   expect(await deliver()).toEqual({ waiting: 1 });
-  expect(readdirSync(join(changes, cluster.name))).toEqual(['new.tape']);
+  expect(readdirSync(local)).toEqual(['new.tape']);
   const stored = readdirSync(store, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   expect(stored.filter(({ parentPath }) => parentPath.includes('changes'))).toHaveLength(1);
   rmSync(directory, { recursive: true });

@@ -8,14 +8,9 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { changesDirectory } from '../recorder-state.ts';
+import { changesDirectory } from '../local-directory.ts';
+import { abandonedAfterMs, Leftovers } from './leftovers.ts';
 import { LOCAL_SEGMENT_SUFFIX, Uploads } from './uploads.ts';
-
-/**
- * Several daemons may share a directory, and the active daemon is still writing its newest file. It closes each file
- * after `changes.every`.
- */
-const ABANDONED_MS = 10 * 60_000;
 
 export interface DeliveryResult {
   /** Number of files that are still missing from a store, including those that were too recent to upload. */
@@ -26,10 +21,11 @@ export async function deliverChanges({ cluster: name }: { readonly cluster: stri
   const cluster = clusterOf(context.config, name);
   return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
     const uploads = openUploads(cluster, stores, context);
-    await uploads.recover(ABANDONED_MS + cluster.changes.everyMs);
+    await uploads.recover(abandonedAfterMs(cluster));
+    const undecided = await new Leftovers(cluster, uploads, 'standby', context).collect();
     await uploads.send();
     const left = await readdir(changesDirectory(context.config, cluster)).catch((): string[] => []);
-    return { waiting: uploads.queued.length + left.filter((file) => file.endsWith(LOCAL_SEGMENT_SUFFIX)).length };
+    return { waiting: undecided + uploads.queued.length + left.filter((file) => file.endsWith(LOCAL_SEGMENT_SUFFIX)).length };
   });
 }
 

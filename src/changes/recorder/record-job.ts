@@ -20,14 +20,9 @@ import { abortAfter } from '../../util/timeouts.ts';
 import type { Break } from './revision-chain.ts';
 import { Checkpoints, type PredictStall } from './checkpoints.ts';
 import { openUploads } from './deliver.ts';
-import {
-  changesDirectory,
-  type EndedHistory,
-  type BackupNeed,
-  readRecordingState,
-  type RecordingState,
-  writeRecordingState,
-} from '../recorder-state.ts';
+import { changesDirectory } from '../local-directory.ts';
+import { Leftovers, readInheritedState } from './leftovers.ts';
+import { type EndedHistory, type BackupNeed, readRecordingState, type RecordingState, writeRecordingState } from '../recorder-state.ts';
 import { readTail } from '../last-recorded.ts';
 import { Recorder } from './recorder.ts';
 import type { RecordingReport } from './recording-report.ts';
@@ -111,6 +106,7 @@ class RecordJob {
   readonly #stop: AbortSignal;
   readonly #limit = new AbortController();
   readonly #uploads: Uploads;
+  readonly #leftovers: Leftovers;
   readonly #authMonitor: AuthMonitor;
   readonly #checkpoints: Checkpoints;
   #recorder: Recorder | undefined;
@@ -136,6 +132,7 @@ class RecordJob {
     this.#checkpoints = new Checkpoints(cluster, predictStall, context);
     this.#authMonitor = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
     this.#uploads = openUploads(cluster, stores.changes, { config, logger, signal: this.#limit.signal });
+    this.#leftovers = new Leftovers(cluster, this.#uploads, 'active', { config, logger, signal: this.#stop });
   }
 
   async run(): Promise<void> {
@@ -178,6 +175,7 @@ class RecordJob {
     const { changes, encryption } = this.#cluster;
     this.#state ??= await readRecordingState(this.#directory);
     await this.#uploads.recover();
+    await this.#leftovers.collectIfDue();
     if (this.#break?.reason === 'folder-full') await this.#drain();
     await requireHeadroom(this.#directory, 'work', RESUME_BYTES);
     const { start, clusterId } = await this.#start();
@@ -219,7 +217,11 @@ class RecordJob {
     });
     this.#problem = undefined;
     logger.info({ after: String(start.last), lineage: start.generationId }, 'recording the change log');
-    const watching = Promise.all([this.#watch(ended), this.#recordCheckpoints(this.#recorder, ended.signal)]);
+    const watching = Promise.all([
+      this.#watch(ended),
+      this.#recordCheckpoints(this.#recorder, ended.signal),
+      this.#collectLeftovers(ended.signal),
+    ]);
     try {
       return await this.#recorder.run();
     } finally {
@@ -243,6 +245,8 @@ class RecordJob {
       signal,
     );
     const areStoresUnreachable = stored.unreachable.length === this.#stores.changes.length;
+    const known = { clusterId: observed.clusterId, generationId: backup?.generationId, areStoresUnreachable };
+    this.#state ??= await readInheritedState(config, this.#cluster, known);
     const nowMs = now().getTime();
     const segments = [...stored.segments, ...this.#uploads.queued.map((segment) => ({ ...segment, storedMs: nowMs }))].filter(
       ({ generationId }) => generationId === backup?.generationId,
@@ -320,6 +324,13 @@ class RecordJob {
       if (this.#state?.need === undefined && performance.now() - polledMs < IDLE_BACKUP_POLL_MS) continue;
       polledMs = performance.now();
       if (await this.#pollForNewGeneration()) ended.abort();
+    }
+  }
+
+  async #collectLeftovers(ended: AbortSignal): Promise<void> {
+    while (!ended.aborted && !this.#stop.aborted) {
+      await this.#leftovers.collectIfDue();
+      await this.#sleep(RETRY_MS, ended);
     }
   }
 

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -19,6 +19,7 @@ import { keepPlainCopy } from '../join/plaintext-copies.ts';
 import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
 import { SegmentWriter } from '../segments/signature.ts';
 import { isErrno } from '../../util/errno.ts';
+import { makeOwnedDirectory } from '../../util/owner.ts';
 
 export interface UploadOptions {
   readonly cluster: string;
@@ -107,15 +108,24 @@ export class Uploads {
     // A process that is still shutting down notices the removal, and leaves its local segment to this one.
     for (const name of names.filter((each) => each.endsWith('.tmp'))) await rm(join(directory, name), { force: true });
     for (const name of names.filter((each) => each.endsWith(LOCAL_SEGMENT_SUFFIX))) await this.#encodeOrSetAside(join(directory, name));
-    for (const name of (await readdir(directory).catch((): string[] => [])).toSorted()) {
-      if (this.#queue.has(name)) continue;
-      const bytes = await stat(join(directory, name)).then(
-        ({ size }) => size,
-        () => 0,
-      );
-      const segment = parseSegmentKey(name.replaceAll('+', '/'), { bytes });
-      if (segment !== undefined) this.#add(name, segment);
-    }
+    for (const name of (await readdir(directory).catch((): string[] => [])).toSorted()) await this.#addIfEncoded(name);
+  }
+
+  /** Moves a local or encoded segment from another directory into this one, and queues it. */
+  async moveIn(path: string): Promise<void> {
+    const { directory } = this.#options;
+    const name = basename(path);
+    await makeOwnedDirectory(directory);
+    await rename(path, join(directory, name));
+    if (name.endsWith(LOCAL_SEGMENT_SUFFIX)) await this.#encodeOrSetAside(join(directory, name));
+    else await this.#addIfEncoded(name);
+  }
+
+  async #addIfEncoded(name: string): Promise<void> {
+    const segment = encodedSegmentOf(name);
+    if (segment === undefined || this.#queue.has(name)) return;
+    const info = await stat(join(this.#options.directory, name)).catch(() => undefined);
+    this.#add(name, { ...segment, bytes: info?.size ?? 0 });
   }
 
   #add(name: string, segment: Segment): void {
@@ -233,7 +243,12 @@ export class Uploads {
   }
 }
 
-async function findOlderThan(ageMs: number, directory: string, names: readonly string[]): Promise<string[]> {
+/** Returns undefined if the file name is not that of an encoded segment. */
+export function encodedSegmentOf(fileName: string): Segment | undefined {
+  return parseSegmentKey(fileName.replaceAll('+', '/'));
+}
+
+export async function findOlderThan(ageMs: number, directory: string, names: readonly string[]): Promise<string[]> {
   const changed = await Promise.all(names.map((name) => stat(join(directory, name)).catch(() => undefined)));
   return names.filter((_, index) => Date.now() - (changed[index]?.mtimeMs ?? Infinity) > ageMs);
 }

@@ -3,7 +3,7 @@
  * clusters whose files are on a different disk get their own process. If that disk hangs, the other clusters continue.
  */
 import { resolve } from 'node:path';
-import { changesDirectory } from '../../changes/recorder-state.ts';
+import { clusterChangesDirectory } from '../../changes/local-directory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { WardenError } from '../../errors.ts';
 import { type Mount, mountOf } from '../../util/mounts.ts';
@@ -81,7 +81,7 @@ export function disksOf(config: Pick<Config, 'stateDir'>, cluster: ClusterConfig
     return mount === undefined || IN_MEMORY_FILE_SYSTEMS.has(mount.type) ? undefined : mount.device;
   };
   const { caFile, certFile, keyFile } = cluster.tls ?? {};
-  const files = [changesDirectory(config, cluster), caFile, certFile, keyFile].filter((file) => file !== undefined);
+  const files = [clusterChangesDirectory(config, cluster), caFile, certFile, keyFile].filter((file) => file !== undefined);
   const needed = new Set(files.map(deviceOf).filter((device) => device !== undefined));
   needed.delete(deviceOf('/') ?? '');
   return [...needed].sort().join(' ');

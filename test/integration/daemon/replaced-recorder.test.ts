@@ -41,7 +41,8 @@ test.runIf(isEveryVariantTested())(
       until(async () => (await write()) > 0n && (await storedRanges()).some(({ last }) => last > revision), daemon.output, {
         everyMs: 500,
       });
-    const localSegments = (): string[] => readdirSync(join(directory, 'first/main')).filter((name) => name.endsWith('.zst'));
+    const localSegments = (): string[] =>
+      readdirSync(join(directory, 'first/main'), { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.zst'));
 
     const first = await start('first');
     await recordedBy(first, 0n);
