@@ -8,7 +8,7 @@ import type { GetOptions } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault, truncatedResponseError } from '../calls.ts';
 import { diagnose } from './faults.ts';
-import { gather, type Gathered } from './gather.ts';
+import { gather, type Gathered } from '../read/gather.ts';
 
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
 const RESET_FAILURES_AFTER_BYTES = 1 << 20;
