@@ -7,6 +7,8 @@ import { raceTimeout } from '../util/timeouts.ts';
 import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, retriesFor, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Route } from './http-agent.ts';
+import { readBudget } from './read/budget.ts';
+import { ReadLimiter, type ReadSlot } from './read/limiter.ts';
 import type { Tuning } from './tuning.ts';
 import { withUnexpandedCause } from './unexpanded-cause.ts';
 import { wait } from '../util/waiting.ts';
@@ -25,6 +27,8 @@ export interface CallSettings {
    * have replaced the error of the store, or have lost its route to the store.
    */
   readonly isListed?: ((signal: AbortSignal) => Promise<boolean>) | undefined;
+  /** Each attempt of a read waits for this slot. The caller releases it when it has the body. */
+  readonly slot?: ReadSlot | undefined;
 }
 
 export class CallFault extends Error {
@@ -61,6 +65,7 @@ interface Service<Settings> {
 }
 
 export interface Calls<Settings extends CallSettings = CallSettings> extends Target {
+  readonly reads: ReadLimiter;
   /**
    * Retries the attempt after transient failures, at most `retries` times.
    * @param what describes the call in errors and in the log
@@ -81,9 +86,10 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   let retryReason: string | undefined;
 
   async function call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T> {
-    const { signal, deadlineMs = requestTimeoutMs, expects = [] } = settings;
+    const { signal, slot, deadlineMs = requestTimeoutMs, expects = [] } = settings;
     const correct = service.corrector();
     for (let failures = 0; ;) {
+      if (slot !== undefined) await slot.acquire(signal);
       try {
         // Some parts of the SDKs ignore the signal, for example the loading of credentials.
         const result = await raceTimeout(deadlineMs, signal, attempt);
@@ -108,8 +114,9 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
           if (isNotFoundPage && (await settings.isListed?.(signal)) === false)
             throw new CallFault({ ...diagnosis, fault: 'missing' }, error);
           if (!(await correct(diagnosis))) {
-            failures++;
-            if (failures > retriesFor(diagnosis, retries)) throw errorOf(diagnosis, what, failures, error);
+            const isExcused = slot?.fail(diagnosis) ?? false;
+            if (!isExcused) failures++;
+            if (!isExcused && failures > retriesFor(diagnosis, retries)) throw errorOf(diagnosis, what, failures, error);
             retryReason = diagnosis.proxy === undefined ? diagnosis.message || diagnosis.code : `proxy: ${diagnosis.message}`;
             await pause(failures, diagnosis, signal);
           }
@@ -124,7 +131,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   }
 
   async function pause(failures: number, { retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
-    const fullMs = backoffMs(failures, { firstMs: tuning.initialBackoffMs, maxMs: tuning.maxBackoffMs });
+    const fullMs = backoffMs(Math.max(1, failures), { firstMs: tuning.initialBackoffMs, maxMs: tuning.maxBackoffMs });
     // Add jitter, so that many daemons do not retry at the same time after an outage.
     await wait(retryAfterMs + fullMs * (0.5 + Math.random() / 2), signal);
   }
@@ -136,6 +143,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
 
   return {
     ...target,
+    reads: new ReadLimiter(readBudget().requests),
     call,
     backOff: pause,
     retryReason: () => retryReason,

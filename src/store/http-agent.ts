@@ -8,8 +8,10 @@ import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { sudoHintFor } from '../util/permission.ts';
+import { readBudget } from './read/budget.ts';
 
-const MAX_SOCKETS = 8;
+/** Reads must leave connections for the other calls, whose timeout runs while they wait for one. */
+const SOCKETS_BESIDE_READS = 8;
 
 /**
  * Older Node versions silently ignore `proxyEnv` and bypass the proxy.
@@ -31,7 +33,7 @@ export function agentOptions({ proxy }: ObjectStoreConfig, endpoint: string | un
   if (ca === undefined && !/^http:/i.test(endpoint ?? '')) trustSystemCas();
   return {
     keepAlive: true,
-    maxSockets: MAX_SOCKETS,
+    maxSockets: readBudget().requests + SOCKETS_BESIDE_READS,
     proxyEnv: proxy === undefined ? proxyEnvFor(endpoint, process.env) : { HTTP_PROXY: proxy, HTTPS_PROXY: proxy },
     ...ALLOW_PARTIAL_CHAIN,
     ...(ca === undefined ? {} : { ca }),

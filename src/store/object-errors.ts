@@ -9,6 +9,10 @@ export function alreadyExists(where: string, key: string): WardenError {
   return new WardenError('object-exists', `${where}: ${key} already exists, and etcd-warden never overwrites an object`);
 }
 
+export function replaced(where: string, key: string, cause?: unknown): WardenError {
+  return new WardenError('verification-failed', `${where}: ${key} was replaced while it was being read`, { cause });
+}
+
 export function tooShort(where: string, key: string, size: number, end: number): WardenError {
   return new WardenError('verification-failed', `${where}: ${key} has at most ${size} bytes, but should have at least ${end}`, {
     hint: 'the object was truncated or replaced; verify this backup and its other copies',

@@ -5,6 +5,8 @@ export interface Tuning {
   /** S3 allows 10 000 parts, but the estimated length may be a little too low. */
   readonly maxParts: number;
   readonly partsInFlight: number;
+  /** The size of the concurrent ranges of a download. With a given memory, smaller ranges use more connections. */
+  readonly rangeBytes: number;
   /** A transfer with fewer bytes per second counts as stalled. */
   readonly minRate: number;
   /** The backoff between attempts, in ms. With jitter, the actual delay is between half of this value and all of it. */
@@ -18,6 +20,7 @@ export const TUNING: Tuning = {
   partBytes: 8 << 20,
   maxParts: 9000,
   partsInFlight: 2,
+  rangeBytes: 2 << 20,
   minRate: 32 << 10,
   initialBackoffMs: 250,
   maxBackoffMs: 20_000,

@@ -1,5 +1,6 @@
 /** Fetches the properties of a blob. */
 import { alreadyExists } from '../object-errors.ts';
+import type { ReadSlot } from '../read/limiter.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import type { Container } from './container.ts';
@@ -27,7 +28,7 @@ export function metadataOf({ crc32 }: SentBlob): Record<string, string> {
 }
 
 /** Undefined when the blob does not exist. */
-export async function headBlob(container: Container, key: string, { signal }: CallOptions): Promise<Head | undefined> {
+export async function headBlob(container: Container, key: string, { signal }: CallOptions, slot?: ReadSlot): Promise<Head | undefined> {
   const name = container.nameOf(key);
   try {
     const found = await container.call(
@@ -35,6 +36,7 @@ export async function headBlob(container: Container, key: string, { signal }: Ca
       (client, abortSignal) => client.getBlobClient(name).getProperties({ abortSignal }),
       {
         signal,
+        slot,
         expects: ['missing'],
         isListed: (inner) => isListed(container, key, inner),
       },

@@ -3,22 +3,25 @@ import type { AddressInfo } from 'node:net';
 import { AnonymousCredential, ContainerClient } from '@azure/storage-blob';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../telemetry/logger.ts';
+import { getObject } from '../read/objects.ts';
 import { createAzureCalls } from './calls.ts';
 import type { Clients } from './client.ts';
 import type { Container } from './container.ts';
-import { readBlob } from './read.ts';
+import { sourceOf } from './read.ts';
 import { AZURE_TUNING } from './tuning.ts';
 
 const { signal } = new AbortController();
 const BLOB = Buffer.from('0123456789');
+const range = { offset: 0, length: BLOB.length };
 
-/** Serves a blob. The first `shortResponses` responses announce the full range, but contain only four bytes. */
+/** Serves a blob. The first `shortResponses` responses announce the full range, but contain only two bytes. */
 async function serveBlob(shortResponses: number): Promise<Container> {
   let requests = 0;
-  const server = createServer((_request, response) => {
+  const server = createServer((request, response) => {
     requests += 1;
-    const body = requests <= shortResponses ? BLOB.subarray(0, 4) : BLOB;
-    response.writeHead(206, { 'content-length': body.length, 'content-range': 'bytes 0-9/10', etag: '"1"', connection: 'close' });
+    const first = Number(/\d+/.exec(String(request.headers['x-ms-range']))?.[0]);
+    const body = BLOB.subarray(first, requests <= shortResponses ? first + 2 : undefined);
+    response.writeHead(206, { 'content-length': body.length, 'content-range': `bytes ${first}-9/10`, etag: '"1"', connection: 'close' });
     response.end(body);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -43,12 +46,12 @@ async function serveBlob(shortResponses: number): Promise<Container> {
 }
 
 describe('a response that is shorter than its range', () => {
-  test('is retried', async () => {
-    expect(await Array.fromAsync(readBlob(await serveBlob(2), 'blob', { signal }))).toEqual([BLOB]);
+  test('is resumed', async () => {
+    expect(await getObject(sourceOf(await serveBlob(2)), 'blob', { signal, range })).toEqual(BLOB);
   });
 
   test('makes the store unavailable when no retries are left', async () => {
-    await expect(Array.fromAsync(readBlob(await serveBlob(3), 'blob', { signal }))).rejects.toMatchObject({
+    await expect(getObject(sourceOf(await serveBlob(3)), 'blob', { signal, range })).rejects.toMatchObject({
       code: 'store-unavailable',
       cause: { code: 'ERR_STREAM_PREMATURE_CLOSE' },
     });

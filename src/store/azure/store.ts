@@ -2,6 +2,7 @@
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Tuning } from '../tuning.ts';
+import { getObject, streamObject } from '../read/objects.ts';
 import type { RemoteStore } from '../request-size.ts';
 import { checkBlockSize, uploadFile } from './blocks.ts';
 import { openContainer } from './container.ts';
@@ -10,7 +11,7 @@ import { headBlob } from './head.ts';
 import { listBlobs, probe } from './list.ts';
 import { watchOldVersions } from './old-versions.ts';
 import { putBlob } from './put.ts';
-import { readBlob } from './read.ts';
+import { sourceOf } from './read.ts';
 import { openVersions } from './versions.ts';
 
 /**
@@ -22,6 +23,7 @@ export function openAzureStore(
   tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> },
 ): RemoteStore {
   const container = openContainer(config, tools);
+  const source = sourceOf(container);
   const versions = watchOldVersions(container, config.container, tools.logger);
   return {
     name: config.name,
@@ -35,13 +37,10 @@ export function openAzureStore(
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>
       uploadFile(container, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),
-    async get(key, options) {
-      const chunks = await Array.fromAsync(readBlob(container, key, options));
-      return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
-    },
-    stream: (key, { signal, range, version }) => readBlob(container, key, { signal, range, version }),
+    get: (key, options) => getObject(source, key, options),
+    stream: (key, options) => streamObject(source, key, options),
     async head(key, options) {
-      const head = await headBlob(container, key, options);
+      const head = await container.reads.withSlot((slot) => headBlob(container, key, options, slot));
       return head === undefined ? undefined : { key, size: head.size, modified: head.modified, crc32: head.crc32 };
     },
     list: (prefix, options) => listBlobs(container, prefix, options),

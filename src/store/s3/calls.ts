@@ -10,10 +10,8 @@ import { describeGoogleFault } from './google/hints.ts';
 import { describeFault } from './hints.ts';
 import type { Features, Service } from './service-features.ts';
 
-/** @param signal replaces the signal of the attempt, which aborts at the deadline */
 export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
   command: $Command<Input, Output, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes>,
-  signal?: AbortSignal,
 ) => Promise<Output>;
 
 export type Attempt<T> = (send: Send, service: Service, signal: AbortSignal) => Promise<T>;
@@ -39,8 +37,8 @@ const MAX_RENEWALS = 2;
 export function createS3Calls(config: BucketConfig, clients: Clients, target: Target, explain: Attempt<unknown>): S3Calls {
   async function send<T>(attempt: Attempt<T>, signal: AbortSignal): Promise<T> {
     const { client, service } = await clients.current();
-    const sendCommand: Send = async (command, abortSignal = signal) => {
-      const output = await client.send(command, { abortSignal });
+    const sendCommand: Send = async (command) => {
+      const output = await client.send(command, { abortSignal: signal });
       if (output.$metadata.requestId === undefined) service.mayIgnoreCondition = true;
       return output;
     };

@@ -4,6 +4,7 @@ import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { backoffMs } from '../../util/backoff.ts';
 import { alreadyExists } from '../object-errors.ts';
+import type { ReadSlot } from '../read/limiter.ts';
 import type { CallOptions, ObjectInfo, StoredObject, StoreReadOptions } from '../types.ts';
 import { wait } from '../../util/waiting.ts';
 import type { Bucket } from './bucket.ts';
@@ -34,6 +35,7 @@ export async function headObject(
   bucket: Bucket,
   key: string,
   { signal, version }: Omit<StoreReadOptions, 'range'>,
+  slot?: ReadSlot,
 ): Promise<Head | undefined> {
   const input = { ...bucket.toUse(key), VersionId: version };
   try {
@@ -42,6 +44,7 @@ export async function headObject(
       (send, { checksum }) => send(new HeadObjectCommand({ ...input, ...(checksum === 'crc32' ? { ChecksumMode: 'ENABLED' } : {}) })),
       {
         signal,
+        slot,
         expects: ['missing'],
         bodyless: true,
         isListed: version === undefined ? (inner) => bucket.isListed(key, inner) : undefined,

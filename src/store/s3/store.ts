@@ -1,6 +1,7 @@
 /** A store in a bucket of S3, an S3-compatible service, or Google Cloud Storage. */
 import type { BucketConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { getObject, streamObject } from '../read/objects.ts';
 import type { RemoteStore } from '../request-size.ts';
 import { openBucket } from './bucket.ts';
 import { deleteObject } from './delete.ts';
@@ -11,7 +12,7 @@ import { listObjects } from './list.ts';
 import { openLocks } from './locks.ts';
 import { checkPartSize, uploadFile } from './multipart.ts';
 import { putObject } from './put.ts';
-import { readObject } from './read.ts';
+import { sourceOf } from './read.ts';
 import { sweepUploads } from './sweep.ts';
 import { openVersions } from './versions.ts';
 import type { Tuning } from '../tuning.ts';
@@ -22,6 +23,7 @@ import type { Tuning } from '../tuning.ts';
  */
 export function openS3Store(config: BucketConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): RemoteStore {
   const bucket = openBucket(config, tools);
+  const source = sourceOf(bucket);
   const { locks, versions, readExpiry } =
     config.type === 'gs'
       ? openGoogleProtection(bucket)
@@ -38,13 +40,10 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     put: (key, body, options) => putObject(bucket, key, body, false, options),
     upload: (key, source, options) =>
       uploadFile(bucket, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),
-    async get(key, options) {
-      const blocks = await Array.fromAsync(readObject(bucket, key, options));
-      return blocks.length === 1 ? blocks[0]! : Buffer.concat(blocks);
-    },
-    stream: (key, { signal, range, version }) => readObject(bucket, key, { signal, range, version }),
+    get: (key, options) => getObject(source, key, options),
+    stream: (key, options) => streamObject(source, key, options),
     async head(key, options) {
-      const head = await headObject(bucket, key, options);
+      const head = await bucket.reads.withSlot((slot) => headObject(bucket, key, options, slot));
       return head === undefined ? undefined : { key, size: head.size, modified: head.modified, crc32: head.crc32 };
     },
     list: (prefix, options) => listObjects(bucket, prefix, options),

@@ -223,6 +223,17 @@ describe('data in transit', () => {
     store = open();
   });
 
+  test('a download in ranges resumes those that are cut off', async () => {
+    const key = newKey();
+    const bytes = seeded(9).fill(Buffer.alloc(2 << 20));
+    await store.put(key, bytes, { signal });
+    store = open({}, { rangeBytes: 100_000 });
+    const rule = proxy.fail({ verb: 'Get', path: key, nth: 3, times: 2, action: { shortRead: 5_000 } });
+    expect((await read(key)).equals(bytes)).toBe(true);
+    expect(rule.hits).toBe(2);
+    store = open();
+  });
+
   test('a download that is always cut off fails with an error', async () => {
     proxy.fail({ ...OPERATIONS['Get Blob']!.only, times: 99, action: { shortRead: 0 } });
     await expect(read('fixed/large')).rejects.toMatchObject({ code: 'store-unavailable' });
@@ -248,21 +259,20 @@ describe('data in transit', () => {
 
   test('a blob that was truncated, replaced during the read, or deleted is reported as such', async () => {
     const key = newKey();
-    const length = 5 << 20;
+    const length = 2 << 20;
     const raw = container.getBlockBlobClient(`backups/${key}`);
     await raw.upload(Buffer.alloc(length), length);
     await expect(store.get(key, { signal, range: { offset: length - 5, length: 10 } })).rejects.toMatchObject({
       code: 'verification-failed',
     });
-    const retrying = open({ retries: 1_000 }, { initialBackoffMs: 20, maxBackoffMs: 20 });
-    const reader = retrying.stream(key, { signal })[Symbol.asyncIterator]();
-    // The second range is requested immediately, but reaches the server only after the blob was replaced.
-    const replaced = proxy.fail({ verb: 'Get', path: key, nth: 2, times: 1_000, action: 'reset-before' });
+    proxy.fail({ verb: 'Get', path: key, action: { shortRead: 500_000 } });
+    const reader = store.stream(key, { signal })[Symbol.asyncIterator]();
     await reader.next();
     await raw.upload(Buffer.alloc(length, 1), length);
-    expect(replaced.hits).toBeGreaterThan(0);
-    proxy.clear();
-    await expect(reader.next()).rejects.toMatchObject({ code: 'verification-failed', message: expect.stringContaining('replaced') });
+    await expect(Array.fromAsync({ [Symbol.asyncIterator]: () => reader })).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringContaining('replaced'),
+    });
     await store.delete(key, { signal });
     await expect(store.get(key, { signal })).rejects.toMatchObject({ code: 'object-missing' });
   });

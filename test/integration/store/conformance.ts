@@ -199,6 +199,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>,
       });
       expect(progress).toBe(LARGE);
       expect(sha256(await store.get('up/large', { signal }))).toBe(sha256(content));
+      expect(sha256(Buffer.concat(await collect(store.stream('up/large', { signal }))))).toBe(sha256(content));
       const range = { offset: 9_999_999, length: 3_000_001 };
       const part = Buffer.concat(await collect(store.stream('up/large', { signal, range })));
       expect(part.equals(content.subarray(range.offset, range.offset + range.length))).toBe(true);

@@ -257,6 +257,18 @@ describe('data in transit', () => {
     store = open();
   });
 
+  test.each<FaultAction>([{ shortRead: 50_000 }, 'reset-before', { status: 503, code: 'SlowDown' }])(
+    'a download in ranges names one ETag in all of them, and survives %j',
+    async (action) => {
+      const before = proxy.requests.length;
+      const rule = proxy.fail({ verb: 'Get', nth: 8, times: 3, action });
+      expect((await collect('fixed/large', open({}, { rangeBytes: 200_000 }))).equals(content)).toBe(true);
+      expect(rule.hits).toBe(3);
+      const etags = proxy.requests.slice(before + 1).map(({ headers }) => headers['if-match']);
+      expect([...new Set(etags)]).toEqual([expect.any(String)]);
+    },
+  );
+
   test('a download that is always cut off at the same offset fails with an error', async () => {
     proxy.fail({ verb: 'Get', times: 99, action: { shortRead: 0 } });
     await expect(collect('fixed/large')).rejects.toMatchObject({ code: 'store-unavailable' });

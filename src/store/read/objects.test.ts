@@ -1,0 +1,144 @@
+import { PassThrough } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { seeded } from '../../../test/support/random.ts';
+import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { createCalls } from '../calls.ts';
+import { diagnose } from '../s3/faults.ts';
+import { TUNING } from '../tuning.ts';
+import { getObject, streamObject } from './objects.ts';
+import type { GetRequest, GetResponse, ObjectSource } from './source.ts';
+
+const { signal } = new AbortController();
+const MIB = 1 << 20;
+const RANGE_BYTES = 16 << 10;
+const CONTENT = seeded(1).fill(Buffer.alloc(3 * MIB));
+const SMALL = { signal, range: { offset: 0, length: 10 } };
+
+type Respond = (request: GetRequest) => Promise<GetResponse>;
+
+function sourceWith(respond: Respond, retries = 0): ObjectSource {
+  const tuning = { ...TUNING, rangeBytes: RANGE_BYTES, initialBackoffMs: 1, maxBackoffMs: 1 };
+  const calls = createCalls(
+    { requestTimeoutMs: 30_000, retries, location: 's3://far', logger: silentLogger, tuning },
+    { diagnose: (error) => diagnose(error), corrector: () => () => false, describeFault: () => ({}), route: () => undefined },
+  );
+  return {
+    ...calls,
+    diagnose,
+    isListed: async () => true,
+    request: (request, settings) => calls.call('GET', () => respond(request), settings),
+  };
+}
+
+async function serve({ range }: GetRequest, changes: Partial<GetResponse> = {}): Promise<GetResponse> {
+  const { offset = 0, length = CONTENT.length } = range ?? {};
+  const end = offset + length;
+  const body = new PassThrough();
+  for (let at = offset; at < end; at += RANGE_BYTES) body.write(CONTENT.subarray(at, Math.min(end, at + RANGE_BYTES)));
+  const contentRange = range && `bytes ${offset}-${end - 1}/${CONTENT.length}`;
+  return { body: body.end(), etag: '"1"', contentLength: length, contentRange, ...changes };
+}
+
+function reject(name: string, httpStatusCode: number): Promise<never> {
+  return Promise.reject(Object.assign(new Error(name), { name, $metadata: { httpStatusCode } }));
+}
+
+async function streamsContent(source: ObjectSource): Promise<boolean> {
+  return Buffer.concat(await Array.fromAsync(streamObject(source, 'key', { signal }))).equals(CONTENT);
+}
+
+describe('a large object', () => {
+  test('is read in over a hundred ranges, but few consecutive round trips', async () => {
+    const trips = new RoundTrips();
+    expect(await streamsContent(sourceWith((request) => trips.run(() => serve(request))))).toBe(true);
+    expect(trips.requests).toBeGreaterThan(100);
+    expect(trips.consecutive).toBeLessThanOrEqual(8);
+  });
+
+  test.each<[string, Respond]>([
+    ['ignores ranges', (request) => serve({ ...request, range: undefined })],
+    ['rejects ranges', (request) => (request.range === undefined ? serve(request) : reject('NotImplemented', 501))],
+    ['matches no ETag', (request) => (request.ifMatch === undefined ? serve(request) : reject('PreconditionFailed', 412))],
+  ])('is read from a store that %s', async (_, respond) => {
+    expect(await streamsContent(sourceWith(respond))).toBe(true);
+  });
+
+  test.each([undefined, 'W/"1"'])('is read with one request if its ETag is %s', async (etag) => {
+    const trips = new RoundTrips();
+    expect(await streamsContent(sourceWith((request) => trips.run(() => serve(request, { etag }))))).toBe(true);
+    expect(trips.requests).toBe(1);
+  });
+
+  test('is not mixed with its replacement, even if the store ignores If-Match', async () => {
+    const source = sourceWith((request) => serve(request, (request.range?.offset ?? 0) > 2 * MIB ? { etag: '"2"' } : {}));
+    await expect(streamsContent(source)).rejects.toMatchObject({ code: 'verification-failed' });
+    expect(source.reads.active).toBe(0);
+  });
+
+  test('holds no slot while its reader pauses, and no connection after it stops', async () => {
+    const body = new PassThrough();
+    body.write(CONTENT.subarray(0, MIB));
+    const source = sourceWith((request) => serve(request, { body }));
+    const reader = streamObject(source, 'key', { signal });
+    await reader.next();
+    expect(source.reads.active).toBe(0);
+    await reader.return();
+    expect(body.destroyed).toBe(true);
+  });
+});
+
+describe('concurrent reads', () => {
+  test.each([1, 3, 20])('slow down for a store that allows %i at once, without using a retry', async (allowed) => {
+    let active = 0;
+    const source = sourceWith(async (request) => {
+      if (active >= allowed) return reject('SlowDown', 503);
+      active += 1;
+      await nextTurn();
+      active -= 1;
+      return serve(request);
+    });
+    const bodies = await Promise.all(Array.from({ length: 300 }, () => getObject(source, 'key', SMALL)));
+    expect(bodies.every((body) => body.equals(CONTENT.subarray(0, 10)))).toBe(true);
+  });
+
+  test('get no additional retries from a store that is down', async () => {
+    const trips = new RoundTrips();
+    const source = sourceWith(() => trips.run(() => reject('InternalError', 500)), 1);
+    await Promise.allSettled(Array.from({ length: 20 }, () => getObject(source, 'key', SMALL)));
+    expect(trips.requests).toBe(40);
+  });
+
+  test('that are aborted, in flight or in the queue, free their slots', async () => {
+    const stop = new AbortController();
+    const source = sourceWith((request) => serve(request, { body: new PassThrough() }));
+    const reads = Promise.allSettled(Array.from({ length: 20 }, () => getObject(source, 'key', { signal: stop.signal })));
+    await nextTurn();
+    stop.abort();
+    await reads;
+    expect(source.reads.active).toBe(0);
+  });
+
+  test('do not time each other out on a link that is just fast enough for one', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const [count, seconds, bytesPerSecond] = [8, 100, 5_000];
+    const bodies: PassThrough[] = [];
+    const source = sourceWith((request) => {
+      const body = new PassThrough();
+      bodies.push(body);
+      return serve(request, { body });
+    });
+    const range = { offset: 0, length: seconds * bytesPerSecond };
+    const reads = Promise.all(Array.from({ length: count }, () => getObject(source, 'key', { signal, range })));
+    await nextTurn();
+    for (let second = 0; second < seconds; second += 1) {
+      for (const body of bodies) body.write(Buffer.alloc(bytesPerSecond));
+      await vi.advanceTimersByTimeAsync(1_000);
+    }
+    for (const body of bodies) body.end();
+    await reads;
+    expect(bodies).toHaveLength(count);
+  });
+});
