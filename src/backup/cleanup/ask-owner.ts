@@ -6,11 +6,16 @@ import { type Clearance, clearanceOf } from '../../catalog/removal/clearance.ts'
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { identifyOwnerByProbe, probeConfigured, type ProbedCluster, type ProbeOutcome } from '../../changes/probe-owner.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import { readRefusals, refusalsPath } from './refusals.ts';
+import { coversRecordedRules } from './rules-digest.ts';
+
+/** A shell may export this variable for etcdctl, and for any cluster. */
+const SHELL_VARIABLE = 'ETCDCTL_ENDPOINTS';
 
 /** An outage passes. These faults stay until an operator corrects the connection settings. */
 const ACCESS_FAULT_CODES: ReadonlySet<string> = new Set(['tls-failed', 'login-failed', 'permission-denied', 'config-invalid']);
@@ -18,6 +23,8 @@ const ACCESS_FAULT_CODES: ReadonlySet<string> = new Set(['tls-failed', 'login-fa
 export interface CheckedClearance extends Clearance {
   /** Why the endpoints that the user gave could not be probed. */
   readonly probeFailure?: Error | undefined;
+  /** {@link SHELL_VARIABLE} leads to an unrelated cluster, and did not count as evidence. */
+  readonly ignoresEndpoints?: boolean;
 }
 
 /**
@@ -37,12 +44,24 @@ export async function askOwner(listed: Catalog, context: JobContext): Promise<Ch
   const catalog = await identifyAmongClones(listed, probed, context.signal);
   const canRelate = isGiven && probed !== undefined && settings !== undefined;
   const relation = canRelate ? await (await import('./probe-relation.ts')).probeRelation(catalog, settings, probed, context) : undefined;
-  const clearance = clearanceOf(catalog, { relation, refusals: await readRefusals(cluster, context) }, nowMs);
-  return { ...clearance, probeFailure: isGiven ? failure : undefined };
+  const ignoresEndpoints = relation?.kind === 'unrelated' && mayIgnoreEndpoints(catalog, settings);
+  const refusals = await readRefusals(cluster, context);
+  const clearance = clearanceOf(catalog, { relation: ignoresEndpoints ? undefined : relation, refusals }, nowMs);
+  return { ...clearance, probeFailure: isGiven ? failure : undefined, ignoresEndpoints };
+}
+
+/** It does not matter whose shell this is, if the owner's own rules would remove the same backups. */
+function mayIgnoreEndpoints(catalog: Catalog, settings: ClusterConfig | undefined): boolean {
+  if (settings?.endpointsVariable !== SHELL_VARIABLE) return false;
+  return coversRecordedRules(catalog, settings.retention, settings.changes.keepMs);
 }
 
 /** An operator who gave endpoints relies on the check, so it must not fail silently on every run. */
-export function uncheckedOwnerNotesOf({ catalog, probeFailure }: CheckedClearance): StoreNote[] {
+export function uncheckedOwnerNotesOf({ catalog, probeFailure, ignoresEndpoints }: CheckedClearance): StoreNote[] {
+  if (ignoresEndpoints === true) {
+    const message = `${SHELL_VARIABLE} leads to an unrelated cluster. It was ignored, because these rules keep all that those of the newest backup keep`;
+    return [{ code: 'owner-unchecked', message }];
+  }
   if (probeFailure === undefined || !ACCESS_FAULT_CODES.has(errorDetails(probeFailure).code)) return [];
   const message = `could not check that the backups of ${catalog.cluster} belong to the cluster at the endpoints: ${probeFailure.message}`;
   return [{ code: 'owner-unchecked', message }];
@@ -64,14 +83,22 @@ async function identifyAmongClones(catalog: Catalog, probed: ProbedCluster | und
 export function refuseStranger({ catalog: { owner, cluster } }: Clearance, context: JobContext): void {
   if (owner.kind !== 'stranger') return;
   // The endpoints may come from ETCDCTL_ENDPOINTS or a file, where the operator does not see them.
-  const endpoints = settingsOf(context.config, cluster)?.endpoints.join(',');
+  const settings = settingsOf(context.config, cluster);
+  const endpoints = settings?.endpoints.join(',');
+  const variable = owner.evidence === 'endpoints' ? settings?.endpointsVariable : undefined;
   const detail = owner.evidence === 'refusal' ? `, or delete ${refusalsPath(context, cluster)}` : ` instead of ${endpoints}`;
+  const opening = variable === undefined ? 'if' : `${variableAdvice(variable)}. If`;
   // Accepting comes last, because it would hand the other cluster's backups to these rules.
   const advice = [
-    'if this cluster has lost its data, `etcd-warden doctor` shows how to get it back',
+    `${opening} this cluster has lost its data, \`etcd-warden doctor\` shows how to get it back`,
     'If it is a different cluster, give it a name of its own, with --cluster or under `clusters` in the configuration file',
     `To prune for the other cluster, use its endpoints${detail}`,
     'Only if this cluster was rebuilt or restored to replace it, add --accept-cluster to its backup',
   ];
   throw refused(`nothing was removed, because the backups of ${cluster} belong to another cluster: ${owner.reason}`, advice.join('. '));
+}
+
+function variableAdvice(variable: string): string {
+  const rules = variable === SHELL_VARIABLE ? ', and these rules may remove more than those of the newest backup' : '';
+  return `the endpoints come from ${variable}${rules}. If these rules are meant for these backups, unset that variable`;
 }

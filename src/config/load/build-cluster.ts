@@ -62,11 +62,15 @@ export function buildCluster(
   /** Without backups, the daemon has nothing to take, verify or drill. */
   const scheduled = <Part extends { readonly schedule: Schedule }>(part: Part): Part =>
     isBackedUp ? part : { ...part, schedule: { ...part.schedule, cron: undefined } };
+  const endpointsOrigin = section.entry('endpoints').origin;
+  const needsEtcd = context.uses.includes('etcd');
   return {
     ...values,
     name,
     /** False if a command that needs no etcd has only the default endpoint, which may belong to any cluster. */
-    hasGivenEndpoints: section.entry('endpoints').origin.kind !== 'default' || context.uses.includes('etcd'),
+    hasGivenEndpoints: endpointsOrigin.kind !== 'default' || needsEtcd,
+    /** The environment variable that gave the endpoints to a command that needs no etcd. */
+    ...(endpointsOrigin.kind === 'environment' && !needsEtcd && { endpointsVariable: endpointsOrigin.name }),
     /** `leader`, `follower`, `learner`, or an endpoint. */
     member: memberChoice(section, endpoints, secure),
     backup: {

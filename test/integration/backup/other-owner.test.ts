@@ -249,6 +249,22 @@ test('a refused prune names the endpoints, which may come from the environment',
   expect(textOf(await host.prune('--endpoints', host.endpoints))).toContain(`instead of ${host.endpoints}`);
 });
 
+test("with ETCDCTL_ENDPOINTS of another etcd, prune removes only what the owner's rules would", async () => {
+  const store = copyOfProductionStore();
+  await new Host(store, production, 2).runJob(BACKUP_JOB);
+  const env = { ETCDCTL_ENDPOINTS: strangers['another ID'] };
+  const prune = (keepLast: number) => runInProcess(['prune', '--from', store, '--keep-last', String(keepLast)], { env });
+
+  const refused = await prune(1);
+  expect([refused.code, textOf(refused)]).toEqual([14, expect.stringContaining('come from ETCDCTL_ENDPOINTS')]);
+  expect(manifestsIn(store)).toHaveLength(5);
+  for (const keepLast of [3, 2]) {
+    const pruned = await prune(keepLast);
+    expect([pruned.code, textOf(pruned)]).toEqual([0, expect.stringContaining('warning: ETCDCTL_ENDPOINTS')]);
+    expect(manifestsIn(store)).toHaveLength(keepLast);
+  }
+});
+
 test('without evidence, prune works, and warns if its rules are not those of the newest backup', async () => {
   const store = copyOfProductionStore();
   expect(textOf(await new Host(store, stopped, 30).prune())).not.toContain('differ');
