@@ -12,7 +12,7 @@ import {
 } from '@aws-sdk/client-s3';
 import type { ObjectInfo, Refusal, StoreNote } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { querySetting } from './query-setting.ts';
+import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
 
 export interface Locks {
   /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
@@ -21,6 +21,7 @@ export interface Locks {
 }
 
 const LOCK_PERMISSIONS = ['s3:GetObjectRetention', 's3:GetObjectLegalHold'];
+const PAGE_ADVICE = 'let the request and the errors of the store through (nginx: proxy_intercept_errors off)';
 
 /** Returns the rule for `aws s3api put-bucket-lifecycle-configuration --lifecycle-configuration`. */
 function lifecycleRule(prefix: string): string {
@@ -53,11 +54,21 @@ export function openLocks(bucket: Bucket): Locks {
     notes.push({ code, message: `${bucket.location}: ${message}` });
   }
 
+  function notePage(subject: string, { status }: ErrorPage): void {
+    addNote(
+      'object-lock-unknown',
+      `a proxy responds to the request for ${subject} with its own ${status} page, so a deletion may hide locked backups: ${PAGE_ADVICE}`,
+    );
+  }
+
   async function probeBucket(signal: AbortSignal): Promise<void> {
-    const lock = await querySetting(bucket, 'Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
-    hasObjectLock = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
-    if (typeof lock === 'object') defaultMs = defaultRetentionMs(lock.ObjectLockConfiguration);
-    if (lock === 'denied') {
+    const lock = await querySettingOrPage(bucket, 'Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
+    if (lock instanceof ErrorPage) {
+      notePage('Object Lock', lock);
+    } else if (typeof lock === 'object') {
+      hasObjectLock = lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
+      defaultMs = defaultRetentionMs(lock.ObjectLockConfiguration);
+    } else if (lock === 'denied') {
       addNote(
         'object-lock-unknown',
         `etcd-warden has no permission to check whether the bucket has Object Lock, so a deletion may hide locked backups: allow ${bucket.permissionsText('s3:GetBucketObjectLockConfiguration', ...LOCK_PERMISSIONS)}`,
@@ -95,14 +106,23 @@ export function openLocks(bucket: Bucket): Locks {
         return { until: undefined, reason: `the default retention of the bucket lasts until ${until.toISOString()}` };
       if (!hasObjectLock || headShowsLocks) return undefined;
       const input = bucket.object(key);
-      const retention = await querySetting(bucket, 'retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
-      const hold = await querySetting(bucket, 'a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
+      const retention = await querySettingOrPage(bucket, 'retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
+      const hold = await querySettingOrPage(bucket, 'a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
       if (retention === 'denied' || hold === 'denied')
         return {
           until: undefined,
           isDenied: true,
           reason: `the bucket has Object Lock, but the permission to check whether this object is locked is missing: allow ${bucket.permissionsText(...LOCK_PERMISSIONS)}`,
         };
+      const pages = [retention, hold].filter((result) => result instanceof ErrorPage);
+      if (pages.some(({ status }) => status === 403))
+        return {
+          until: undefined,
+          isDenied: true,
+          reason: `the bucket has Object Lock, and a proxy responds with 403 to the check whether this object is locked: allow ${bucket.permissionsText(...LOCK_PERMISSIONS)}, and ${PAGE_ADVICE}`,
+        };
+      // For an object without a lock, the store itself responds with an error.
+      if (pages[0] !== undefined && !headShowsLocks) notePage('the lock of an object', pages[0]);
       headShowsLocks = true;
       return undefined;
     },

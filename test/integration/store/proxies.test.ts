@@ -149,7 +149,7 @@ describe.each(['s3', 'azure'] as const)('%s behind nginx', (kind) => {
 
   test('a 404 page in place of the error of the store means missing, once a listing agrees', async () => {
     const store = open(kind, { via: nginx[kind].interceptingUrl });
-    await upload(store, `prod/${count++}`);
+    await expectWorking(store);
     expect(await store.head('prod/none', { signal })).toBeUndefined();
     await expect(store.get('prod/none', { signal })).rejects.toMatchObject({ code: 'object-missing' });
   });
@@ -158,7 +158,26 @@ describe.each(['s3', 'azure'] as const)('%s behind nginx', (kind) => {
 describe('a setting that nginx keeps from being read', () => {
   beforeAll(() => gateway.createBucket('locked', { objectLock: true }));
 
-  test.each([403, 404, 503, 'login', 'cut'] as const)('with %s prevents deletions until Object Lock can be read', async (fault) => {
+  test.each([403, 404, 'each 404'] as const)(
+    'with a page for %s allows deletions, except of an object whose lock is seen',
+    async (fault) => {
+      const store = open('s3', { via: fault === 'each 404' ? nginx.s3.interceptingUrl : nginx.s3.url, bucket: 'locked' });
+      const [free, held] = [`prod/${count++}`, `prod/${count++}`];
+      for (const key of [free, held]) await store.put(key, small, { signal });
+      await gateway.client.send(new PutObjectLegalHoldCommand({ Bucket: 'locked', Key: `etcd/${held}`, LegalHold: { Status: 'ON' } }));
+      if (fault !== 'each 404') nginx.s3.fail(fault, 'object-lock');
+      expect(await store.delete(free, { signal })).toEqual({ outcome: 'deleted' });
+      expect(await store.delete(held, { signal })).toMatchObject({ outcome: 'kept' });
+    },
+  );
+
+  test('causes a warning, if a page replaces the error of a bucket without Object Lock', async () => {
+    const store = open('s3', { via: nginx.s3.interceptingUrl });
+    await expectWorking(store);
+    expect(store.remarks).toEqual([{ code: 'object-lock-unknown', message: expect.stringContaining('its own 404 page') }]);
+  });
+
+  test.each([503, 'login', 'cut'] as const)('with %s prevents deletions until Object Lock can be read', async (fault) => {
     const store = open('s3', { via: nginx.s3.url, bucket: 'locked' });
     const [free, held] = [`prod/${count++}`, `prod/${count++}`];
     for (const key of [free, held]) await store.put(key, small, { signal });
