@@ -1,17 +1,13 @@
 /** Tests stores by writing, reading, listing and deleting a small object, or only by listing them. */
 import { randomBytes } from 'node:crypto';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
-import type { RemoteStore } from './request-size.ts';
 import type { StoreNote, Store } from './types.ts';
 import type { JobContext } from '../context.ts';
 import { DENIED_DELETION_HINT } from './append-only.ts';
 
 export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
 
-/** Also sends a request as large as those of a backup. `done` never lists that step, which can prove only a failure. */
-const STEPS_WITH_SIZE = [...STEPS, 'size'] as const;
-
-type Step = (typeof STEPS_WITH_SIZE)[number];
+type Step = (typeof STEPS)[number];
 
 /** The note for an empty store that is only read. */
 const EMPTY_STORE_NOTE: StoreNote = { code: 'store-empty', message: 'the store is empty: check its location for typos' };
@@ -26,17 +22,17 @@ export interface StoreTestResult {
   readonly remarks: readonly StoreNote[];
 }
 
-/** @param steps only `list` for stores that need not accept writes; {@link STEPS} to send only small requests */
+/** @param steps only `list` for stores that need not accept writes */
 export async function testStores(
   stores: readonly Store[],
   context: Pick<JobContext, 'signal' | 'progress'>,
-  steps: readonly Step[] = STEPS_WITH_SIZE,
+  steps: readonly Step[] = STEPS,
 ): Promise<StoreTestResult[]> {
   return Promise.all(stores.map((store) => testStore(store, context, steps)));
 }
 
 async function testStore(
-  store: RemoteStore,
+  store: Store,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
   steps: readonly Step[],
 ): Promise<StoreTestResult> {
@@ -68,7 +64,6 @@ async function testStore(
             result.isDenied === true ? DENIED_DELETION_HINT : 'backups work, but retention can remove them only when the store allows it',
         });
     },
-    size: async () => store.checkRequestSize?.({ signal }),
   };
   let error: ErrorDetails | undefined;
   for (const step of steps) {
@@ -76,11 +71,10 @@ async function testStore(
     progress({ step: 'try', message: `testing the store ${name}: ${step}`, subject: name });
     try {
       await work[step]();
-      if (step !== 'size') done.push(step);
+      done.push(step);
     } catch (thrown) {
       signal.throwIfAborted();
-      // A size limit stops backups, so it matters more than a refused deletion.
-      if (error === undefined || step === 'size') error = errorDetails(asError(thrown));
+      error ??= errorDetails(asError(thrown));
       // After a successful write, the object must still be deleted.
       if (!done.includes('write')) break;
     }

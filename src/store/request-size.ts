@@ -1,12 +1,18 @@
 /** Finds a limit on the size of requests, which would stop the first backup that is large enough. */
 import { abortAfter } from '../util/timeouts.ts';
+import { formatBytes } from '../util/units.ts';
 import { CallFault, type Calls, type CallSettings } from './calls.ts';
 import type { CallOptions, Store } from './types.ts';
+
+export interface RequestSizeOptions extends CallOptions {
+  /** The size of the backup. Default: large enough to be uploaded in parts. */
+  readonly backupBytes?: number | undefined;
+}
 
 /** A store that is reached over HTTP. */
 export interface RemoteStore extends Store {
   /** Stores nothing. @throws WardenError if the store or a proxy rejects requests as large as those of a backup */
-  readonly checkRequestSize?: ((options: CallOptions) => Promise<void>) | undefined;
+  readonly checkRequestSize?: ((options: RequestSizeOptions) => Promise<void>) | undefined;
 }
 
 /** A proxy rejects a request by its Content-Length, so a slow link need not carry the whole body. */
@@ -25,12 +31,12 @@ export const PROBE_KEY = 'etcd-warden-check-size';
 export async function probeRequestSize(
   calls: Pick<Calls, 'tuning' | 'errorOf'>,
   send: (what: string, body: Buffer, settings: CallSettings) => Promise<unknown>,
-  signal: AbortSignal,
+  { signal, backupBytes = Infinity }: RequestSizeOptions,
 ): Promise<void> {
-  const { partBytes } = calls.tuning;
-  const what = `a request of ${partBytes / 2 ** 20} MiB, as in the upload of a backup,`;
+  const bytes = Math.min(backupBytes, calls.tuning.partBytes);
+  const what = `a request of ${formatBytes(bytes)}, as in the upload of a backup,`;
   try {
-    await send(what, Buffer.alloc(partBytes), {
+    await send(what, Buffer.alloc(bytes), {
       signal: abortAfter(PROBE_TIMEOUT_MS, signal),
       expects: ['proxy', 'permanent', 'transient'],
     });

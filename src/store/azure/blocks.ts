@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { uploadInParts } from '../part-upload.ts';
-import { PROBE_KEY, probeRequestSize } from '../request-size.ts';
+import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Container } from './container.ts';
 import { refuseExisting } from './head.ts';
@@ -45,7 +45,7 @@ export async function uploadFile(container: Container, key: string, source: Grow
 }
 
 /** Sends a block with the checksum of other data. */
-export async function checkBlockSize(container: Container, signal: AbortSignal): Promise<void> {
+export async function checkBlockSize(container: Container, options: RequestSizeOptions): Promise<void> {
   const name = container.nameOf(PROBE_KEY);
   const transactionalContentMD5 = md5Of(Buffer.alloc(0));
   await probeRequestSize(
@@ -57,7 +57,7 @@ export async function checkBlockSize(container: Container, signal: AbortSignal):
           client.getBlockBlobClient(name).stageBlock(blockIds()(1), body, body.length, { abortSignal, transactionalContentMD5 }),
         settings,
       ),
-    signal,
+    options,
   );
 }
 

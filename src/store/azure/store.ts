@@ -33,7 +33,7 @@ export function openAzureStore(
     remarks: versions.notes,
     versions: openVersions(container, config.container),
     check: (_neededBytes, { signal }) => probe(container, signal),
-    checkRequestSize: ({ signal }) => checkBlockSize(container, signal),
+    checkRequestSize: (options) => checkBlockSize(container, options),
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>
       uploadFile(container, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),

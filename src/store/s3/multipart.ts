@@ -4,7 +4,7 @@ import { CreateMultipartUploadCommand, UploadPartCommand, type CompletedPart } f
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { uploadInParts } from '../part-upload.ts';
-import { PROBE_KEY, probeRequestSize } from '../request-size.ts';
+import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { completeUpload, type Upload } from './complete.ts';
@@ -45,14 +45,14 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
 }
 
 /** Sends a part of an upload that does not exist. Its checksum is wrong too, in case the server ignores the upload ID. */
-export async function checkPartSize(bucket: Bucket, signal: AbortSignal): Promise<void> {
+export async function checkPartSize(bucket: Bucket, options: RequestSizeOptions): Promise<void> {
   const ContentMD5 = createHash('md5').digest('base64');
   const input = { ...bucket.toUse(PROBE_KEY), UploadId: PROBE_KEY, PartNumber: 1, ContentMD5 };
   await probeRequestSize(
     bucket,
     (what, Body, settings) =>
       bucket.call(what, (send) => send(new UploadPartCommand({ ...input, Body, ContentLength: Body.length })), settings),
-    signal,
+    options,
   );
 }
 

@@ -48,7 +48,7 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     },
     list: (prefix, options) => listObjects(bucket, prefix, options),
     delete: (key, options) => deleteObject(bucket, locks, key, options),
-    checkRequestSize: ({ signal }) => checkPartSize(bucket, signal),
+    checkRequestSize: (options) => checkPartSize(bucket, options),
     sweep: (options) => sweepUploads(bucket, options),
     retryReason: () => bucket.retryReason(),
     close: async () => bucket.close(),

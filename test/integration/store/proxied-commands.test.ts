@@ -3,15 +3,17 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { startCluster } from '../../support/etcd/cluster.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { product } from '../../support/product.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { type Nginx, startNginx } from '../../support/stores/proxies.ts';
-import { startGateway } from '../../support/stores/s3-gateway.ts';
+import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
 const servers = new AsyncDisposableStack();
 let directory: string;
+let cluster: Cluster;
+let gateway: Gateway;
 let nginx: Nginx;
 let configPath: string;
 
@@ -21,8 +23,8 @@ const countBackups = async () => (await warden('list', '--json')).json<{ backups
 
 beforeAll(async () => {
   directory = temporaryDirectory('proxied-commands');
-  const cluster = servers.use(await startCluster({ minor: '3.6', members: 1 }));
-  const gateway = servers.use(await startGateway());
+  cluster = servers.use(await startCluster({ minor: '3.6', members: 1 }));
+  gateway = servers.use(await startGateway());
   await gateway.createBucket('backups');
   nginx = servers.use(await startNginx(gateway.endpoint));
   const s3Options = { endpoint: nginx.url, retries: 1 };
@@ -61,4 +63,17 @@ test('without a fault, restore and prune succeed', async () => {
   expect(await restore()).toMatchObject({ code: 0 });
   expect(await warden('prune')).toMatchObject({ code: 0 });
   expect(await countBackups()).toBe(1);
+});
+
+test('a size limit is a warning of config check, until a backup in another store exceeds it', async () => {
+  await gateway.createBucket('limited');
+  const s3Options = { endpoint: nginx.limitedUrl, retries: 0 };
+  const setup = product({ directory: temporaryDirectory('limited'), cluster, s3: { gateway, bucket: 'limited' }, s3Options });
+  const check = () => runInProcess(['config', 'check', '--connect', '--config', setup.configPath]);
+  expect(await check()).toMatchObject({ code: 0, stdout: expect.stringMatching(/warning: .*no stored backup.*client_max_body_size/) });
+  await setup.backup();
+  expect(await check()).toMatchObject({ code: 0, stdout: expect.stringMatching(/warning: .*and fits/) });
+  await cluster.fill({ keys: 20, valueBytes: 100_000, prefix: '/data/', compressible: false });
+  await setup.backup();
+  expect(await check()).toMatchObject({ code: 1, stdout: expect.stringMatching(/FAILED.*413/) });
 });

@@ -6,7 +6,7 @@ import { ListMultipartUploadsCommand, PutObjectLegalHoldCommand } from '@aws-sdk
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { explained, type WardenError } from '../../../src/errors.ts';
 import { openAzureStore } from '../../../src/store/azure/store.ts';
-import { testStores } from '../../../src/store/connection-test.ts';
+import type { RemoteStore } from '../../../src/store/request-size.ts';
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
@@ -44,7 +44,7 @@ interface Way {
   readonly bucket?: string;
 }
 
-function open(kind: Kind, { via, proxy, tls = false, retries = 3, bucket = 'backups' }: Way = {}): Store {
+function open(kind: Kind, { via, proxy, tls = false, retries = 3, bucket = 'backups' }: Way = {}): RemoteStore {
   const { gateway: s3, azurite: azure } = tls ? secure : { gateway, azurite };
   const { endpoint: direct } = kind === 's3' ? s3 : azure;
   const changes = { endpoint: via === undefined ? direct : direct.replace(new URL(direct).origin, via), proxy, retries };
@@ -134,12 +134,10 @@ describe.each(['s3', 'azure'] as const)('%s behind nginx', (kind) => {
 
   test('the connection test finds the size limit, and leaves nothing', async () => {
     const stores = [open(kind, { via: nginx[kind].limitedUrl }), open(kind, { via: nginx[kind].url }), open(kind)];
-    const [limited, ...others] = await testStores(stores, { signal, progress() {} });
-    expect(limited!.error).toMatchObject({
-      message: expect.stringMatching(/5 MiB.*413/),
-      hint: expect.stringContaining('client_max_body_size'),
-    });
-    expect(others.map(({ error }) => error)).toEqual([undefined, undefined]);
+    const [limited, ...others] = stores;
+    expect(await failureOf(limited!.checkRequestSize!({ signal }))).toMatch(/5.00 MiB.*413.*client_max_body_size/);
+    await limited!.checkRequestSize!({ signal, backupBytes: 1000 });
+    for (const store of others) await store.checkRequestSize!({ signal });
     const Prefix = 'etcd/etcd-warden-check';
     const { Uploads = [] } = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: 'backups', Prefix }));
     const blobs = azurite.client.getContainerClient('backups').listBlobsFlat({ prefix: Prefix, includeUncommitedBlobs: true });

@@ -51,13 +51,14 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   });
   let tried: readonly StoreTestResult[] | undefined;
   if (options.connect === true) {
-    const [{ withStores }, { testStores }] = await Promise.all([
+    const [{ withStores }, { testStores }, { testStoresForBackups }] = await Promise.all([
       import('../../../store/stores.ts'),
       import('../../../store/connection-test.ts'),
+      import('../../../backup/request-limit.ts'),
     ]);
     tried = await withStores(loaded.config, stores, context.logger, (open) =>
       // Watching backups needs only read access.
-      testStores(open, context, clusters.length === 0 ? ['list'] : undefined),
+      clusters.length === 0 ? testStores(open, context, ['list']) : testStoresForBackups(open, context),
     );
   }
   return {
