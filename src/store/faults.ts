@@ -48,6 +48,8 @@ export interface Diagnosis {
   readonly retryAfterMs: number;
   /** The region of an S3 bucket, if the response includes it. */
   readonly region?: string | undefined;
+  /** S3: the request writes an object, or a part of one. */
+  readonly isUpload?: boolean;
   /** Set if a proxy responded instead of the store. The fault is then `transient` or `proxy`. */
   readonly proxy?: ProxyDetails | undefined;
 }

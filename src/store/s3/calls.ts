@@ -62,7 +62,9 @@ export function createS3Calls(config: BucketConfig, clients: Clients, target: Ta
   const calls = createCalls<S3Settings>(target, {
     async diagnose(error, settings) {
       const diagnosis = await refineDiagnosis(diagnose(error), settings);
-      return clients.last().service?.learn(diagnosis, settings.uses ?? {}) === true ? undefined : diagnosis;
+      if (clients.last().service?.learn(diagnosis, settings.uses ?? {}) === true) return undefined;
+      // Only uploads use optional features.
+      return { ...diagnosis, isUpload: settings.uses !== undefined };
     },
     corrector() {
       let renewals = 0;

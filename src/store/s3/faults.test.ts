@@ -145,6 +145,21 @@ describe('the hint', () => {
     expect(hintOf({}, { name: 'KMS.DisabledException', status: 400 })).toContain('is enabled');
   });
 
+  test.each([
+    ['none', '--s3-encryption: sse-s3 or sse-kms'],
+    ['sse-s3', 'another kind of server-side encryption'],
+    ['sse-kms', '--s3-kms-key-id'],
+  ] as const)('names what a policy may require of an upload with encryption %s, but not of a read', (encryption, expected) => {
+    const denial = diagnose(sdkError({ name: 'AccessDenied', status: 403 }));
+    expect(describeFault({ ...config, encryption }, { ...denial, isUpload: true }, '').hint).toContain(expected);
+    expect(describeFault({ ...config, encryption }, denial, '').hint).not.toContain('policy');
+  });
+
+  test('starts with the conditions of a policy after an explicit deny', () => {
+    const message = 'not authorized to perform: s3:ListBucket with an explicit deny in a resource-based policy';
+    expect(hintOf({}, { name: 'AccessDenied', status: 403, message })).toMatch(/^a policy may require TLS/);
+  });
+
   test('blames a wrong secret key, not KMS', () => {
     expect(hintOf({ encryption: 'sse-kms' }, { name: 'SignatureDoesNotMatch', status: 403 })).toMatch(/^the access key/);
   });

@@ -21,7 +21,27 @@ const DIGESTS: ReadonlySet<string> = new Set(['BadDigest', 'InvalidDigest', 'XAm
 export function describeFault(config: S3StoreConfig, diagnosis: Diagnosis, response: string): FaultText {
   const text = generalFaultText(diagnosis, response);
   const hints = [text.hint, regionHint(config, diagnosis), hostHeaderHint(config, diagnosis)].filter((hint) => hint !== undefined);
-  return { ...text, hint: hintFor(config, diagnosis) ?? (hints.join('; ') || undefined) };
+  const hint = hintFor(config, diagnosis) ?? (hints.join('; ') || undefined);
+  const conditions = policyConditionsOf(config, diagnosis);
+  if (conditions.length === 0) return { ...text, hint };
+  return { ...text, hint: `a policy may require ${conditions.join(', or ')}. Otherwise, ${hint}` };
+}
+
+const OTHER_ENCRYPTION = 'another kind of server-side encryption (`encryption` of this store, --s3-encryption)';
+
+/** A condition in a policy denies a user who has every permission, and the response does not name it. */
+function policyConditionsOf(config: S3StoreConfig, { fault, message, isUpload }: Diagnosis): string[] {
+  const namesMissingPermission = /\bkms:[A-Z]|because no .* allows/.test(message);
+  if (fault !== 'denied' || namesMissingPermission || isAtGoogle(config)) return [];
+  const conditions = isUpload === true ? [encryptionConditionOf(config)] : [];
+  if (message.includes('explicit deny')) conditions.push('TLS, or a certain source address or VPC endpoint');
+  return conditions;
+}
+
+function encryptionConditionOf({ encryption }: S3StoreConfig): string {
+  if (encryption === 'none') return 'server-side encryption (`encryption` of this store, or --s3-encryption: sse-s3 or sse-kms)';
+  if (encryption === 'sse-kms') return `the ARN of a certain KMS key (\`kmsKeyId\`, --s3-kms-key-id), or ${OTHER_ENCRYPTION}`;
+  return OTHER_ENCRYPTION;
 }
 
 /** A wrong region looks like a wrong key or a missing bucket: on other servers, and in other partitions of AWS. */
