@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
+import { findDiskPathIn } from './disk-path.ts';
 
 export interface DiskRoom {
   readonly freeBytes: number;
@@ -13,12 +14,18 @@ export interface DiskRoom {
 const TIMEOUT_MS = 2_000;
 const MAX_COPIES = 8;
 
-/** @returns undefined if the disk cannot be read, or has no size */
-export function readDiskRoom(dataDir: string): Promise<DiskRoom | undefined> {
+/**
+ * @param findPath returns a path on the disk of the database
+ * @returns undefined if the disk cannot be read, or has no size
+ */
+export function readDiskRoom(
+  dataDir: string,
+  findPath = (): Promise<string | undefined> => findDiskPathIn(dataDir, 'member/snap'),
+): Promise<DiskRoom | undefined> {
   const snap = join(dataDir, 'member/snap');
   const read = async (): Promise<DiskRoom | undefined> => {
-    // Usually only etcd's user may enter the data directory, but any user can measure it.
-    const freeBytes = await readFreeBytes(snap).catch(() => readFreeBytes(dataDir));
+    const path = await findPath();
+    const freeBytes = path === undefined ? undefined : await readFreeBytes(path);
     const names = await readdir(snap).catch(() => []);
     return freeBytes === undefined ? undefined : { freeBytes, copies: names.filter(isCopyName).slice(0, MAX_COPIES) };
   };

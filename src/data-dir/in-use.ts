@@ -8,7 +8,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runBinary } from '../util/run-binary.ts';
 import { orUndefined } from '../util/fallback.ts';
-import { formatDevice, isWithin, mountOf, readMounts } from '../util/mounts.ts';
+import { deviceOf, isWithin, mountOf, readMounts } from '../util/mounts.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
@@ -75,14 +75,6 @@ async function findLockHolders(files: readonly string[]): Promise<{ readonly nam
     unnamed ??= `a process holds a lock on ${path}`;
   }
   return unnamed === undefined ? {} : { unnamed };
-}
-
-/** Splits the number as glibc's gnu_dev_major and gnu_dev_minor do. */
-function deviceOf(dev: number): string {
-  const bits = BigInt(dev);
-  const major = ((bits >> 8n) & 0xfffn) | ((bits >> 32n) & ~0xfffn);
-  const minor = (bits & 0xffn) | ((bits >> 12n) & ~0xffn);
-  return formatDevice(Number(major), Number(minor & 0xffffffffn));
 }
 
 async function findProcessWithOpenFile(directories: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {

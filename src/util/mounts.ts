@@ -49,6 +49,14 @@ export function formatDevice(major: number, minor: number): string {
   return `${major.toString(16).padStart(2, '0')}:${minor.toString(16).padStart(2, '0')}`;
 }
 
+/** Splits the number as glibc's gnu_dev_major and gnu_dev_minor do. */
+export function deviceOf(dev: number): string {
+  const bits = BigInt(dev);
+  const major = ((bits >> 8n) & 0xfffn) | ((bits >> 32n) & ~0xfffn);
+  const minor = (bits & 0xffn) | ((bits >> 12n) & ~0xffn);
+  return formatDevice(Number(major), Number(minor & 0xffffffffn));
+}
+
 /** If several mounts have the same path, the last one wins, because it hides the others. */
 export function mountOf(path: string, mounts: readonly Mount[]): Mount | undefined {
   return mounts
