@@ -1,7 +1,8 @@
 /** Reads the files that describe instances. Any of them can be missing or unreadable, which is not an error. */
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { constants, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
+import { isErrno } from '../../util/errno.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
@@ -32,6 +33,15 @@ export function isMissing(path: string): Promise<boolean> {
   return stat(path).then(
     () => false,
     ({ code }: NodeJS.ErrnoException) => code === 'ENOENT' || code === 'ENOTDIR',
+  );
+}
+
+/** Whether this user may not read the file or list the directory. */
+export function isUnreadable(path: string): Promise<boolean> {
+  // Unlike access(2), open(2) respects the capabilities of the service. Without O_NONBLOCK, it would wait at a FIFO.
+  return open(path, constants.O_RDONLY | constants.O_NONBLOCK).then(
+    (file) => file.close().then(() => false),
+    (error: unknown) => isErrno(error, 'EACCES'),
   );
 }
 

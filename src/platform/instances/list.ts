@@ -26,7 +26,8 @@ export async function listInstances(signal: AbortSignal, root = '/'): Promise<Et
 export async function listRunningInstances(signal: AbortSignal, root = '/'): Promise<EtcdInstance[]> {
   const all = await orAbort(listProcesses(root, signal), signal);
   const processes = await orAbort(readEtcdProcesses(all, root), signal);
-  if (processes.every(({ launch }) => launch.readAt !== undefined) && !all.some(({ argv }) => argv[0]?.includes('k3s') === true))
+  const showAll = processes.every(({ launch }) => launch.complete && launch.readAt !== undefined);
+  if (showAll && !all.some(({ argv }) => argv[0]?.includes('k3s') === true))
     return Promise.all(processes.map((process) => instanceOf(undefined, process, root)));
   return (await withDefinitions(all, processes, signal, root)).filter(({ pid }) => pid !== undefined);
 }
@@ -108,7 +109,7 @@ async function instanceOf(definition: FoundDefinition | undefined, process: Etcd
   const { next } = defined;
   const running = process?.launch ?? (pid === undefined ? undefined : next);
   const isKnown = running?.dataDir !== undefined && next?.dataDir !== undefined;
-  const differs = isKnown && !(await haveSameDirectories(running, next, root));
+  const differs = isKnown && !(await haveSameDirectories(withUnseenWal(running, next), next, root));
   const effective = running === undefined ? next! : next === undefined || differs ? running : merged(running, next);
   const describe = ({ dataDir, walDir }: Launch): string => `${dataDir}${walDir === undefined ? '' : ` with the WAL in ${walDir}`}`;
   return {
@@ -123,6 +124,11 @@ async function instanceOf(definition: FoundDefinition | undefined, process: Etcd
   };
 }
 
+/** An environment that this user may not read can name the WAL directory, so its absence is no difference. */
+function withUnseenWal(running: Launch, next: Launch): Launch {
+  return running.complete ? running : { ...running, walDir: running.walDir ?? next.walDir };
+}
+
 export async function readIdentity(directories: Directories): Promise<EtcdInstance['identity']> {
   const wal = await readWalIdentity(directories).catch(() => undefined);
   return wal?.kind === 'known' ? { clusterId: hex(wal.clusterId), memberId: hex(wal.memberId) } : undefined;
@@ -133,8 +139,9 @@ function merged(running: Launch, next: Launch): Launch {
   const either = <Field extends 'peerUrls' | 'clientUrls' | 'listenClientUrls'>(field: Field): readonly string[] =>
     running[field].length > 0 ? running[field] : next[field];
   const { dataDir, walDir, unknown, inside } = next.dataDir === undefined ? running : next;
+  const usesNext = !running.complete && next.complete;
   return {
-    ...(running.complete || !next.complete ? running : next),
+    ...(usesNext ? { ...next, settings: withFlagsOf(running, next) } : running),
     name: running.name ?? next.name,
     peerUrls: either('peerUrls'),
     clientUrls: either('clientUrls'),
@@ -143,9 +150,15 @@ function merged(running: Launch, next: Launch): Launch {
     walDir,
     unknown,
     inside,
-    readAt: running.readAt ?? next.readAt,
+    readAt: running.complete ? (running.readAt ?? next.readAt) : (next.readAt ?? running.readAt),
     certificates: [...running.certificates, ...next.certificates],
   };
+}
+
+/** The flags of the process count, even if its definition has been edited since the start. */
+function withFlagsOf(running: Launch, next: Launch): Launch['settings'] {
+  const isInProcess = (name: string): boolean => running.settings.some((setting) => setting.name === name);
+  return [...next.settings.filter(({ name, source }) => source !== 'flag' || !isInProcess(name)), ...running.settings];
 }
 
 /** Describes an instance in one line of a list. */

@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
 import type { SettingsFile } from '../settings.ts';
 import { orUndefined } from '../../util/fallback.ts';
-import { listNames, MAX_FILE_BYTES, readText } from './files.ts';
+import { exists, isUnreadable, listNames, MAX_FILE_BYTES, readText } from './files.ts';
 import { argvOf, serviceDirectives, splitWords, withoutComments, withSpecifiers } from './unit-syntax.ts';
 
 /** The parts of a unit that determine how its process starts. Specifiers are resolved, environment variables are not. */
@@ -17,6 +17,8 @@ export interface Service {
   readonly environment: readonly string[];
   /** Paths or glob patterns. Those that may be missing start with `-`. */
   readonly environmentFiles: readonly string[];
+  /** A part of the unit that this user may not read. It can change everything else. */
+  readonly unreadable?: string | undefined;
   /** Returns the words of any other directive. */
   readonly wordsOf: (directive: string) => readonly string[];
 }
@@ -96,7 +98,9 @@ export async function readUnitFiles(unit: string, root: string): Promise<UnitFil
   const [main] = (await Promise.all(paths.map((path) => read('unit', path)))).flat();
   // A masked unit is a symlink to /dev/null.
   if (main === undefined || main.text.trim() === '') return undefined;
-  const dropIns = await Promise.all((await listDropIns(names, root)).map((path) => read('drop-in', path)));
+  const dropInPaths = await listDropIns(names, root);
+  const overriding = [...paths.slice(0, paths.indexOf(main.path)), ...dropInDirectoriesOf(names), ...dropInPaths];
+  const dropIns = await Promise.all(dropInPaths.map((path) => read('drop-in', path)));
   const files = [main, ...dropIns.flat()];
   const directives = serviceDirectives(files.map(({ text }) => text));
   const host = { name: hostname(), machineId: (await readText(join(root, 'etc/machine-id')))?.trim() };
@@ -108,6 +112,7 @@ export async function readUnitFiles(unit: string, root: string): Promise<UnitFil
     service: {
       argv: argv.map(resolved),
       expands,
+      unreadable: await findUnreadable(overriding, root),
       environment: wordsOf('Environment'),
       environmentFiles: (directives.get('EnvironmentFile') ?? []).map(resolved),
       wordsOf: (directive) => (directive === 'WorkingDirectory' ? (directives.get(directive) ?? []).map(resolved) : wordsOf(directive)),
@@ -115,10 +120,20 @@ export async function readUnitFiles(unit: string, root: string): Promise<UnitFil
   };
 }
 
+async function findUnreadable(paths: readonly string[], root: string): Promise<string | undefined> {
+  const isPrivate = async (path: string): Promise<boolean> => (await isUnreadable(path)) && exists(path);
+  const results = await Promise.all(paths.map((path) => isPrivate(join(root, path))));
+  return paths.find((_, index) => results[index]);
+}
+
+function dropInDirectoriesOf(names: readonly string[]): string[] {
+  const prefixes = Array.from(names[0]!.matchAll(/-/g), ({ index }) => `${names[0]!.slice(0, index + 1)}.service`).toReversed();
+  return UNIT_DIRECTORIES.flatMap((base) => [...names, ...prefixes, 'service'].map((name) => join(base, `${name}.d`)));
+}
+
 /** systemd applies the drop-ins of all directories in the order of their names. The first of the same name hides the others. */
 async function listDropIns(names: readonly string[], root: string): Promise<string[]> {
-  const prefixes = Array.from(names[0]!.matchAll(/-/g), ({ index }) => `${names[0]!.slice(0, index + 1)}.service`).toReversed();
-  const directories = UNIT_DIRECTORIES.flatMap((base) => [...names, ...prefixes, 'service'].map((name) => join(base, `${name}.d`)));
+  const directories = dropInDirectoriesOf(names);
   const listed = await Promise.all(directories.map((directory) => listNames(join(root, directory))));
   const files = new Map<string, string>();
   for (const [index, entries] of listed.entries())

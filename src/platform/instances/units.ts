@@ -1,11 +1,11 @@
 /** Finds the systemd units that start etcd, and the settings of their next start. */
 import { glob } from 'node:fs/promises';
-import { basename, isAbsolute, join, relative } from 'node:path';
+import { basename, dirname, isAbsolute, join, relative } from 'node:path';
 import { configFileOf, type SettingsFile } from '../settings.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
 import { isScript, locateBinary } from './binary.ts';
 import { assignmentOf, findEtcdCommand, isEtcdBinary } from './command-line.ts';
-import { isMissing, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
+import { isMissing, isUnreadable, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
 import { readLaunch } from './launch.ts';
 import { listLoadedInstances, showUnit } from './systemctl.ts';
 import type { EtcdCommand, FoundDefinition, Launch } from './types.ts';
@@ -105,8 +105,9 @@ async function readService(service: Service, { isEtcd, replaced }: UnitOptions, 
   const [binary = ''] = argv;
   const runsScript = isEtcdBinary(binary) && (await isScript(join(root, binary)));
   const script = `${binary} is a script, which can change the settings`;
+  const privatePart = service.unreadable && `this user may not read /${service.unreadable}`;
   const command: EtcdCommand | undefined =
-    (await findEtcdCommand(argv, { environment, view, gap, opaque: runsScript ? script : undefined }, root)) ??
+    (await findEtcdCommand(argv, { environment, view, gap, opaque: runsScript ? script : privatePart }, root)) ??
     (isEtcd === true && !isEtcdBinary(binary) && wordsOf('Type').at(-1) !== 'oneshot'
       ? { args: [], environment, view, opaque: `its command, ${basename(binary)}, does not show the settings of etcd` }
       : undefined);
@@ -147,13 +148,15 @@ async function readCommand(
   let missingFile: string | undefined;
   for (const written of service.environmentFiles) {
     const pattern = join(root, written.replace(/^-/, ''));
-    const matches = /[*?[]/.test(pattern) ? (await Array.fromAsync(glob(pattern))).toSorted() : [];
+    const isGlob = /[*?[]/.test(pattern);
+    const hidesMatches = isGlob && (await isUnreadable(dirname(pattern)));
+    const matches = isGlob ? (await Array.fromAsync(glob(pattern))).toSorted() : [];
     for (const path of matches.length === 0 ? [pattern] : matches) {
       const text = replaced?.get(relative(root, path)) ?? (await readText(path));
       if (text !== undefined) {
         files.push({ kind: 'environment', path: relative(root, path), text: withoutComments(text) });
         for (const [name, value] of parseEnvironmentFile(text)) environment.set(name, value);
-      } else if (!(await isMissing(path))) {
+      } else if (hidesMatches || !(await isMissing(path))) {
         gap = `this user may not read /${relative(root, path)}`;
         // That file can override any of them.
         environment.clear();
