@@ -12,6 +12,7 @@ import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { backupText, exitCodeOf } from './commands/backups/backup.ts';
+import { initRecord } from './init-record.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
 
@@ -19,6 +20,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   const { options, context, json, output } = invocation;
   const dryRun = options.dryRun === true;
   if (!dryRun && process.geteuid?.() !== 0) throw refused('init writes to /etc, which needs root', 'run it with `sudo --preserve-env`');
+  if ('record' in options && options.record === true) return initRecord(options, context.signal);
   const ask = options.yes === true || json ? undefined : terminalQuestion(context.signal);
   const plan = await planInit({ flags: options, env: process.env, ask }, context);
   const loss = options.acceptCluster === true ? await showLoss(invocation, plan) : undefined;
@@ -136,7 +138,7 @@ function planJson(plan: InitPlan): Record<string, unknown> {
     files: files.map((file) => ({
       path: file.path,
       existed: file.exists,
-      ...('target' in file ? { target: file.target } : file.secret === true ? {} : { content: file.content }),
+      ...('target' in file ? { target: file.target } : 'secret' in file ? {} : { content: file.content }),
     })),
     exampleMovedTo: movesExampleTo,
     directories,

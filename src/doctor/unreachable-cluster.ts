@@ -64,7 +64,7 @@ export async function checkUnreachableCluster(
       const measured = locksOut ? 'no member can be queried with these certificates' : outageSummary(error);
       if (check.name !== 'members' || locksOut) return reportOf(check.name, { measured, findings: [], gaps: [measured] });
       const hazards = restartHazards(await findLocalMembers(checkContext.cluster, undefined, checkContext.context.signal));
-      const disks = isKnownDown ? [] : evaluateDisks(await readMemberDisks(checkContext.cluster, undefined, checkContext.context));
+      const disks = isKnownDown ? [] : evaluateDisks((await readMemberDisks(checkContext.cluster, undefined, checkContext.context)).disks);
       return reportOf('members', { measured, findings: [outageFinding(checkContext.cluster, error), ...disks, ...hazards] });
     }),
   );

@@ -1,8 +1,8 @@
 /** Reads the settings of the members that run on this host. */
 import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
-import { listRunningInstances } from '../platform/instances/list.ts';
 import { matchInstances } from '../platform/instances/match.ts';
+import { observeInstances } from '../platform/record/observe.ts';
 import type { UsedSettings } from '../platform/settings.ts';
 
 /** @returns the settings by member ID, without members on other hosts */
@@ -12,7 +12,7 @@ export async function readUsedSettings(
   root?: string,
 ): Promise<ReadonlyMap<bigint, UsedSettings>> {
   const wanted = { clusterIds: [hex(clusterId)], members, endpoints: members.flatMap(({ clientUrls }) => clientUrls) };
-  const matches = await matchInstances(await listRunningInstances(signal, root), wanted, signal, root);
+  const matches = await matchInstances(await observeInstances(signal, root), wanted, signal, root);
   return new Map(
     members.flatMap(({ id, name }) => {
       const [match, rival] = matches.filter(({ member, isForeign }) => member === name && !isForeign);

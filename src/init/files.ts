@@ -1,4 +1,4 @@
-/** Creates files without ever replacing one. A file that already has the right content is left from an earlier run. */
+/** Creates files, and replaces none that an operator edits. A file that already has the right content is left from an earlier run. */
 import { lstat, readFile, readlink, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
@@ -7,7 +7,10 @@ import { succeeds } from '../util/waiting.ts';
 
 export type NewFile =
   /** Only root can read a secret. */
-  { readonly path: string; readonly content: string; readonly secret?: true } | { readonly path: string; readonly target: string };
+  | { readonly path: string; readonly content: string; readonly secret?: true }
+  /** It describes the host, so each run brings it up to date. */
+  | { readonly path: string; readonly content: string; readonly replaces: true }
+  | { readonly path: string; readonly target: string };
 
 export async function readState(file: NewFile): Promise<'missing' | 'same' | 'different'> {
   if (!(await exists(file.path))) return 'missing';
@@ -28,15 +31,15 @@ export function exists(path: string): Promise<boolean> {
 
 /**
  * The file appears complete or not at all, and survives a power loss.
- * @throws WardenError `disk-failed`, also if the file exists
+ * @throws WardenError `disk-failed`, also if the file exists and may not be replaced
  */
 export async function createFile(file: NewFile): Promise<void> {
   const { path } = file;
   const write = (temporary: string): Promise<void> =>
-    'target' in file ? symlink(file.target, temporary) : writeWithMode(temporary, file.content, file.secret === true ? 0o600 : 0o644);
+    'target' in file ? symlink(file.target, temporary) : writeWithMode(temporary, file.content, 'secret' in file ? 0o600 : 0o644);
   try {
     await makeDirectory(dirname(path), dirname(path) === '/etc/credstore' ? 0o700 : 0o755);
-    await writeAtomically(path, write, { exclusive: true });
+    await writeAtomically(path, write, { exclusive: !('replaces' in file) });
   } catch (error) {
     throw new WardenError('disk-failed', `cannot create ${path}: ${(error as Error).message}`, { cause: error });
   }

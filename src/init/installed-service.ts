@@ -44,7 +44,7 @@ export async function readEnabledUnit(file: string | undefined, root = '/'): Pro
   return undefined;
 }
 
-async function runsAsService(file: string, root: string): Promise<boolean> {
+export async function runsAsService(file: string, root: string): Promise<boolean> {
   if (!(await exists(join(root, SYSTEMD_BOOTED))) || !(await isUnitInstalled('etcd-warden.service', root))) return false;
   const dropIn = await readFile(join(root, UNIT_DIRECTORY, 'etcd-warden.service.d/init.conf'), 'utf8').catch(() => '');
   const [, configured = DEFAULT_FILE] = /^Environment="?ETCD_WARDEN_CONFIG=(.*?)"?$/m.exec(dropIn) ?? [];

@@ -19,6 +19,7 @@ import { resolveLinks } from './directories.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
+import { planRecord } from './etcd-record.ts';
 import { exists, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { retentionFor } from './retention.ts';
@@ -79,9 +80,10 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
 
   const loaded = draft.load();
   const service = await planService(draft, loaded, access, signal);
+  const record = await planRecord(signal);
   return {
     ...service,
-    ...(await readExisting(service.files, { path, content: draft.render() })),
+    ...(await readExisting([...service.files, ...record.files], { path, content: draft.render() })),
     draft,
     config: loaded.config,
     etcd,
@@ -192,7 +194,7 @@ async function readExisting(others: readonly NewFile[], configuration: NewFile):
   const movesExample = (await isExample(configuration.path)) && (!(await exists(aside)) || (await isExample(aside)));
   const files = [...others, configuration];
   const states = await Promise.all(files.map(async (file) => (file === configuration && movesExample ? 'missing' : readState(file))));
-  const different = files.filter((_, index) => states[index] === 'different').map(({ path }) => path);
+  const different = files.filter((file, index) => states[index] === 'different' && !('replaces' in file)).map(({ path }) => path);
   if (different.length > 0)
     throw refused(
       `init overwrites nothing, and these files have other content: ${different.join(', ')}`,

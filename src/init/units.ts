@@ -57,9 +57,14 @@ function accessTo({ path, writable, closedParent }: UsedPath): string[] {
   // With a leading hyphen, a missing file does not keep the service from starting.
   const bind = writable ? `BindPaths=${word(path)}` : `BindReadOnlyPaths=${word(`-${path}`)}`;
   if (isTemporary(path)) return [bind];
-  if (/^\/(home|root|run\/user)(\/|$)/.test(path)) return ['ProtectHome=tmpfs', bind];
+  if (isInHome(path)) return ['ProtectHome=tmpfs', bind];
   if (closedParent !== undefined) return [`TemporaryFileSystem=${word(closedParent)}:ro`, bind];
   return writable ? [`ReadWritePaths=${word(path)}`] : [];
+}
+
+/** `ProtectHome=` hides these from the service. */
+export function isInHome(path: string): boolean {
+  return /^\/(home|root|run\/user)(\/|$)/.test(path);
 }
 
 /** The service has its own /tmp and /var/tmp. */
@@ -94,7 +99,7 @@ export function environmentFileOf(environment: Readonly<Record<string, string>>)
   return fileOf(Object.entries(environment).map(([name, value]) => `${name}="${value.replaceAll(/["\\$`]/g, '\\$&')}"`));
 }
 
-function fileOf(lines: readonly string[]): string {
+export function fileOf(lines: readonly string[]): string {
   return [HEADER, ...lines, ''].join('\n');
 }
 
@@ -105,6 +110,6 @@ function escaped(path: string): string {
   return path.replaceAll('%', '%%');
 }
 
-function word(path: string): string {
+export function word(path: string): string {
   return /\s/.test(path) ? `"${escaped(path)}"` : escaped(path);
 }

@@ -20,6 +20,8 @@ export interface UsedSettings {
   readonly settings: readonly Setting[];
   /** False if this user may not read the environment or the configuration file. */
   readonly complete: boolean;
+  /** Set if the record of `init` supplies those of `RECORDED_SETTINGS` that this user may not read. */
+  readonly isRecorded?: true;
 }
 
 /** A file from which a unit takes etcd settings. */

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -48,6 +48,7 @@ describe('a device shared with etcd', () => {
     beforeEach(() => {
       proc = temporaryDirectory('proc');
       fakeNetwork(proc, []);
+      for (const name of ['etcd', 'm1.etcd']) mkdirSync(join(proc, 'srv', name), { recursive: true });
     });
     afterEach(() => removeDirectory(proc));
 
@@ -61,7 +62,7 @@ describe('a device shared with etcd', () => {
         'from the configuration file, which may be JSON',
         {
           argv: ['etcd', '--config-file=/etcd.json', '--data-dir=/proc'],
-          files: { 'etcd.json': JSON.stringify({ 'data-dir': dataDir }) },
+          files: { 'etcd.json': JSON.stringify({ 'data-dir': dataDir }), 'srv/etcd/member/snap/db': '' },
         },
       ],
       [

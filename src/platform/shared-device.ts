@@ -5,8 +5,8 @@
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { abortAfter } from '../util/timeouts.ts';
-import { listRunningInstances } from './instances/list.ts';
 import { matchInstances, type WantedCluster } from './instances/match.ts';
+import { type DiskPaths, findDiskPaths, observeInstances } from './record/observe.ts';
 
 const DETECTION_TIMEOUT_MS = 30_000;
 
@@ -35,14 +35,17 @@ export async function findDataDirOnSameDevice(
 ): Promise<string | undefined> {
   const device = await readDevice(directory);
   if (device === undefined) return undefined;
-  if (configured !== undefined) return (await readDevice(configured)) === device ? configured : undefined;
+  const isShared = async ({ database }: DiskPaths): Promise<boolean> => database !== undefined && (await readDevice(database)) === device;
+  if (configured !== undefined)
+    return (await isShared(await findDiskPaths({ dataDir: configured, walDir: undefined }))) ? configured : undefined;
   const signal = abortAfter(DETECTION_TIMEOUT_MS);
-  const matches = await listRunningInstances(signal, root)
+  const matches = await observeInstances(signal, root)
     .then((instances) => matchInstances(instances, wanted, signal, root))
     .catch(() => []);
   for (const { instance, isForeign } of matches) {
     const { readAt, dataDir, inside } = instance.effective;
-    if (!isForeign && readAt !== undefined && (await readDevice(readAt.dataDir)) === device) return dataDir ?? inside?.dataDir;
+    if (isForeign || readAt === undefined) continue;
+    if (await isShared(await findDiskPaths(readAt, instance.effective))) return dataDir ?? inside?.dataDir;
   }
   return undefined;
 }

@@ -29,7 +29,8 @@ const LOWEST: WalRetention = { snapshotCount: 10, maxWals: 2 };
 /** What is unknown gets the lower default, which raises no false warning. */
 export function walRetentionOf(used: UsedSettings | undefined, version = ''): WalRetention {
   const numberOf = (flag: string): number => Number.parseInt((used && settingOf(used, flag)) ?? '', 10);
-  const hasOldDefault = used?.complete === true && /^3\.[45]\./.test(version);
+  const isKnown = used?.complete === true || used?.isRecorded === true;
+  const hasOldDefault = isKnown && /^3\.[45]\./.test(version);
   const maxWals = numberOf('max-wals');
   return {
     snapshotCount: numberOf('snapshot-count') || (hasOldDefault ? OLD_SNAPSHOT_COUNT : USUAL_SNAPSHOT_COUNT),

@@ -99,13 +99,13 @@ function clusterJson({ cluster, parts, backup }: ClusterReport): unknown {
   return { cluster: cluster.name, parts, backup: backup instanceof Error ? undefined : backup };
 }
 
-function clusterReportText({ cluster, parts, backup, diskFindings }: ClusterReport): Text {
+function clusterReportText({ cluster, parts, backup, diskFindings, gaps }: ClusterReport): Text {
   const rows = parts.map(({ part, outcome, messages }): [string, Text] => {
     const label = OUTCOME_LABELS[outcome];
     return [part, messages.length === 0 ? label : messages.map((message, index) => (index === 0 ? `${label}: ${message}` : message))];
   });
   const warnings = backup === undefined || backup instanceof Error ? [] : storeWarningsOf(backup).map(({ message }) => message);
-  warnings.push(...diskFindings.map(({ measured, remedy }) => `${measured}. ${remedy}`));
+  warnings.push(...diskFindings.map(({ measured, remedy }) => `${measured}. ${remedy}`), ...gaps);
   if (warnings.length > 0) rows.push(['warning', warnings]);
   const isIdle = parts.every(({ outcome }) => outcome === 'nothing' || outcome === 'off');
   const success = isIdle ? OUTCOME_LABELS.nothing : OUTCOME_LABELS.done;

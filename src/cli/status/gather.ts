@@ -12,7 +12,7 @@ import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
 import { findWritesLeftBehind } from '../../doctor/backups/left-behind.ts';
 import { evaluateDisks } from '../../doctor/disks/evaluate.ts';
 import { readMemberDisks } from '../../doctor/disks/gather.ts';
-import type { MemberDisk } from '../../doctor/disks/types.ts';
+import type { MemberDisks } from '../../doctor/disks/types.ts';
 import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
 import { withPeerFacts } from '../../doctor/host/symptoms.ts';
@@ -45,7 +45,7 @@ export interface StatusFacts {
   readonly stores: ListedStores | UnlistedStores;
   readonly host: HostReport;
   /** The disks of the members that this host can see. */
-  readonly disks: readonly MemberDisk[];
+  readonly disks: MemberDisks;
   readonly maintenance: MaintenanceReport | Error;
   readonly forecast: QuotaForecast | undefined;
   /** Undefined without coordination, or if no member responds. */
@@ -97,7 +97,7 @@ export function clusterFactsOf({ cluster, etcd, stores, host, disks, maintenance
   const checked = [...stuck];
   if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
   // A cause on this host already covers the disk of a member that is down.
-  if (etcd.kind === 'probed' || host.causes.length === 0) checked.push(...evaluateDisks(disks));
+  if (etcd.kind === 'probed' || host.causes.length === 0) checked.push(...evaluateDisks(disks.disks));
   if (stores.kind === 'unreadable') checked.push(...unreadableFindings(stores.error));
   if (stores.kind === 'listed') checked.push(...stores.hidden, ...stores.leftBehind);
 

@@ -83,7 +83,7 @@ export function statusText(report: StatusReport): Text {
   return [
     replicationFaultsIn(report).map(alarmLine),
     labelled('cause', measurementsOf(host.causes)),
-    labelled('note', host.gaps),
+    labelled('note', [...host.gaps, ...report.disks.gaps]),
     etcdText(report),
     largestWriter?.text,
     '',

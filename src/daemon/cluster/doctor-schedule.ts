@@ -121,6 +121,8 @@ export class DoctorSchedule {
       return;
     }
     this.#log(findingsIn(this.#last), findingsIn(doctorRun));
+    const known = memberGapsIn(this.#last);
+    for (const gap of memberGapsIn(doctorRun).filter((each) => !known.includes(each))) logger.warn({ gap }, 'doctor: not measured');
     this.#failure = undefined;
     this.#last = doctorRun;
     this.#state = doctorRun.memory;
@@ -140,6 +142,11 @@ export class DoctorSchedule {
     for (const { code, subject } of before.filter((each) => !isIn(now, each)))
       logger.info({ code, subject }, `doctor: resolved: ${FINDINGS[code].title}`);
   }
+}
+
+/** These include what the service cannot see of the etcd on its host. */
+function memberGapsIn(doctorRun: DoctorRun | undefined): readonly string[] {
+  return doctorRun?.checks.find(({ check }) => check === 'members')?.gaps ?? [];
 }
 
 export function findingsIn(doctorRun: DoctorRun | undefined): readonly Finding[] {

@@ -47,6 +47,8 @@ export interface ClusterReport {
   readonly maxAgeMs: number | undefined;
   /** About the disks of the members that this process can see. They change no exit code. */
   readonly diskFindings: readonly Finding[];
+  /** What this process cannot see of the members on its host. */
+  readonly gaps: readonly string[];
 }
 
 interface ClusterRun {
@@ -164,13 +166,15 @@ async function runCluster(
   // No later job of this process brings what a daemon would wait for.
   const isUnobserved = uncheckedIn([{ ...status, nextSlotMs: undefined }]);
   const isSkipped = uncheckedByParts(parts, jobs);
+  const { disks, gaps, unchecked } = await readMemberDisks(cluster, observed.observation?.view, { config, signal });
   return {
     cluster,
     status,
     maxAgeMs,
     parts,
-    diskFindings: evaluateDisks(await readMemberDisks(cluster, observed.observation?.view, { config, signal })),
-    isUnchecked: (problem) => isUnobserved(problem) || isSkipped(problem),
+    diskFindings: evaluateDisks(disks),
+    gaps,
+    isUnchecked: (problem) => isUnobserved(problem) || isSkipped(problem) || unchecked.some((code) => code === problem.code),
     backup: jobs.last('backup'),
     notices: maintenanceNoticesOf(jobs),
   };

@@ -13,6 +13,7 @@ import { restartHazards } from '../members/next-restart.ts';
 import { peerPortConditions } from '../members/peer-ports.ts';
 import { findClosedPeerPorts } from '../members/peer-probe.ts';
 import { evaluateDisks } from '../disks/evaluate.ts';
+import { diskLimitsOf } from '../disks/gaps.ts';
 import { readMemberDisks } from '../disks/gather.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { reportOf } from '../report.ts';
@@ -41,16 +42,16 @@ export const members: DoctorCheck = {
       ),
     );
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
-    const disks = evaluateDisks(await readMemberDisks(cluster, view, context));
-    const measured = [measuredOf(view), ...unreadSettingsText(view, local)].join('; ');
+    const { disks, gaps, unchecked } = await readMemberDisks(cluster, view, context);
+    const measured = [measuredOf(view), ...unreadSettingsText(view, local), ...diskLimitsOf(disks)].join('; ');
     const report = reportOf('members', {
       measured,
-      findings: [...recoveries, ...findings, ...disks, ...restartHazards(local)],
-      gaps: gapsOf(view),
+      findings: [...recoveries, ...findings, ...evaluateDisks(disks), ...restartHazards(local)],
+      gaps: [...gapsOf(view), ...gaps],
     });
     // The grace period starts again with each restart of the daemon.
     const inGracePeriod = all.filter((condition) => !shown.includes(condition));
-    return { ...report, unchecked: inGracePeriod.map(({ finding }) => finding.code) };
+    return { ...report, unchecked: [...unchecked, ...inGracePeriod.map(({ finding }) => finding.code)] };
   },
 };
 
@@ -68,7 +69,7 @@ function measuredOf(view: CheckContext['view']): string {
 function unreadSettingsText({ members: all }: ClusterView, local: LocalMembers): string[] {
   const read = local.members.filter(({ instance }) => instance.effective.complete).map(({ name }) => name);
   if (all.every(({ name }) => read.includes(name))) return [];
-  return [read.length === 0 ? 'settings not checked from this host' : `settings checked only for ${read.join(', ')}`];
+  return [read.length === 0 ? 'settings not checked from here' : `settings checked only for ${read.join(', ')}`];
 }
 
 function gapsOf(view: ClusterView): string[] {

@@ -1,23 +1,27 @@
-/** Measures the disks of the members that this process can see. A disk that it cannot see, or that hangs, is left out. */
+/** Measures the disks of the members on this host, and says what this process cannot see of them. */
 import { stat, statfs } from 'node:fs/promises';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { findLeftoverFiles } from '../../data-dir/leftover-files.ts';
 import { readWalUsage } from '../../data-dir/wal-usage.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { diskReader, findMemberDirectories } from '../../maintenance/observe/disks.ts';
+import { diskReader, findMemberDirectories, type MemberDirectories } from '../../maintenance/observe/disks.ts';
+import { findLocalMembers } from '../../maintenance/observe/local-members.ts';
+import { findDiskPaths } from '../../platform/record/observe.ts';
 import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
 import { walRetentionOf } from '../../platform/wal-retention.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
-import type { MemberDisk } from './types.ts';
+import { failedDiskGapOf, hiddenDiskGapOf, settingsGapsOf, unidentifiedGapOf } from './gaps.ts';
+import type { MemberDisk, MemberDisks } from './types.ts';
 
 type Owner = Pick<MemberDisk, 'member' | 'retention'>;
 type Space = Pick<MemberDisk, 'freeBytes' | 'capacityBytes' | 'freeInodes'> & { readonly device: number };
 
 const TIMEOUT_MS = 2_000;
+const NOTHING: MemberDisks = { disks: [], gaps: [], unchecked: [] };
 
 /**
  * Covers the members that respond; `doctor/host` examines the others. Never rejects.
@@ -27,55 +31,77 @@ export async function readMemberDisks(
   cluster: ClusterConfig,
   view: ClusterView | undefined,
   { config, signal }: Pick<JobContext, 'config' | 'signal'>,
-): Promise<MemberDisk[]> {
+): Promise<MemberDisks> {
   const usual = walRetentionOf(undefined);
-  if (view === undefined) {
-    const { dataDir } = cluster;
-    return dataDir === undefined ? [] : readDisks({ dataDir, walDir: undefined }, { member: undefined, retention: usual });
-  }
-  const running = view.members.filter(({ reachable }) => reachable);
+  const readDataDir = (dataDir: string, member: string | undefined): Promise<MemberDisks> =>
+    readDisks({ paths: { dataDir, walDir: undefined } }, { member, retention: usual });
+  if (view === undefined) return cluster.dataDir === undefined ? NOTHING : readDataDir(cluster.dataDir, undefined);
   const pod = sidecarPodOf(cluster, config);
-  if (pod === undefined) {
-    const directories = await findMemberDirectories(view, cluster, signal);
-    const disks = running.map(async (member) => {
-      const found = directories.get(member.id);
-      if (found === undefined) return [];
-      const { paths, launch } = found;
-      const onHost = launch?.dataDir === undefined ? launch?.inside : { dataDir: launch.dataDir, walDir: launch.walDir };
-      return readDisks(paths, { member: labelOf(member), retention: walRetentionOf(launch, member.status?.version) }, onHost);
-    });
-    return (await Promise.all(disks)).flat();
-  }
+  if (pod === undefined) return readHostDisks(cluster, view, signal);
 
   const volumes = await diskReader(cluster, config)(view, signal);
-  const readVolume = async ({ id, name }: Member): Promise<MemberDisk[]> => {
-    const owner = { member: name, retention: usual };
-    if (name === pod.name && pod.dataDir !== undefined) return readDisks({ dataDir: pod.dataDir, walDir: undefined }, owner);
+  const readVolume = async ({ id, name }: Member): Promise<MemberDisks> => {
+    if (name === pod.name && pod.dataDir !== undefined) return readDataDir(pod.dataDir, name);
     const volume = volumes.get(hex(id));
-    return volume === undefined ? [] : [{ ...owner, freeBytes: volume.freeBytes, holdsWal: true }];
+    if (volume === undefined) return NOTHING;
+    return { ...NOTHING, disks: [{ member: name, retention: usual, freeBytes: volume.freeBytes, holdsWal: true }] };
   };
-  return (await Promise.all(running.map(readVolume))).flat();
+  return combined(await Promise.all(view.members.filter(({ reachable }) => reachable).map(readVolume)));
 }
 
-/** @param shown the paths that the operator knows. Those of a container are read through /proc */
-function readDisks(paths: DataPaths, owner: Owner, shown: DataPaths = paths): Promise<MemberDisk[]> {
-  const read = async (): Promise<MemberDisk[]> => {
-    const walDirectory = walDirectoryOf(paths);
-    const [data, ofWal, wal] = await Promise.all([readSpace(paths.dataDir), readSpace(walDirectory), readWalUsage(walDirectory)]);
-    // Usually only etcd's user may enter the data directory, but any user can measure it.
-    const walSpace = ofWal ?? (paths.walDir === undefined ? data : undefined);
+async function readHostDisks(cluster: ClusterConfig, view: ClusterView, signal: AbortSignal): Promise<MemberDisks> {
+  const local = await findLocalMembers(view, cluster.endpoints, signal);
+  const directories = await findMemberDirectories(view, cluster, local);
+  const readMember = async (member: Member): Promise<MemberDisks> => {
+    const name = labelOf(member);
+    const launch = local.launches.get(member.id);
+    const found = directories.get(member.id);
+    if (found === undefined) return launch === undefined ? NOTHING : unmeasured(hiddenDiskGapOf(name, launch.inside?.dataDir, 'detected'));
+    const measured = await readDisks(found, { member: name, retention: walRetentionOf(launch, member.status?.version) });
+    return launch === undefined ? measured : { ...measured, gaps: [...measured.gaps, ...settingsGapsOf(name, launch)] };
+  };
+  const ofMembers = combined(await Promise.all(view.members.filter(({ reachable }) => reachable).map(readMember)));
+  // A configured `dataDir` shows the disk of a member whose settings are private.
+  const hasDisk = ofMembers.disks.length > 0 && [...directories.keys()].some((id) => !local.launches.has(id));
+  const gaps = local.unidentified.map((label) => unidentifiedGapOf(label, hasDisk));
+  return combined([ofMembers, ...(hasDisk ? [{ ...NOTHING, gaps }] : gaps.map(unmeasured))]);
+}
+
+function readDisks({ paths, launch }: MemberDirectories, owner: Owner): Promise<MemberDisks> {
+  const { member = 'etcd' } = owner;
+  // Show the paths that the operator knows. Those of a container are read through /proc.
+  const shown = launch?.dataDir === undefined ? (launch?.inside ?? paths) : { dataDir: launch.dataDir, walDir: launch.walDir };
+  const read = async (): Promise<MemberDisks> => {
+    const at = await findDiskPaths(paths, launch);
+    const [data, walSpace, wal] = await Promise.all([readSpace(at.database), readSpace(at.wal), readWalUsage(walDirectoryOf(paths))]);
     const isShared = data?.device === walSpace?.device;
     const walDisk = walSpace && { ...owner, ...walSpace, path: isShared ? shown.dataDir : walDirectoryOf(shown), holdsWal: true, wal };
     const dataDisk = isShared ? undefined : data && { ...owner, ...data, path: shown.dataDir, holdsWal: false };
     const leftovers = await findLeftoverFiles(paths.dataDir);
-    const disks = [walDisk, dataDisk].filter((disk) => disk !== undefined);
-    return disks.map((disk) => (isShared || !disk.holdsWal ? { ...disk, leftovers } : disk));
+    const measured = [walDisk, dataDisk].filter((disk) => disk !== undefined);
+    const disks = measured.map((disk) => (isShared || !disk.holdsWal ? { ...disk, leftovers } : disk));
+    if (at.database !== undefined && at.wal !== undefined) return { ...NOTHING, disks };
+    const hiddenPath = at.database === undefined ? shown.dataDir : walDirectoryOf(shown);
+    return { ...unmeasured(hiddenDiskGapOf(member, hiddenPath, launch === undefined ? 'configured' : 'detected')), disks };
   };
-  return withDiskTimeout(paths.dataDir, read, { timeoutMs: TIMEOUT_MS }).catch(() => []);
+  return withDiskTimeout(paths.dataDir, read, { timeoutMs: TIMEOUT_MS }).catch(() => unmeasured(failedDiskGapOf(member, shown.dataDir)));
+}
+
+function unmeasured(gap: string): MemberDisks {
+  return { disks: [], gaps: [gap], unchecked: ['member-disk-low', 'member-disk-filling'] };
+}
+
+function combined(parts: readonly MemberDisks[]): MemberDisks {
+  return {
+    disks: parts.flatMap(({ disks }) => disks),
+    gaps: parts.flatMap(({ gaps }) => gaps),
+    unchecked: parts.flatMap(({ unchecked }) => unchecked),
+  };
 }
 
 /** @returns undefined if the directory cannot be reached, or if its file system has no size */
-async function readSpace(directory: string): Promise<Space | undefined> {
+async function readSpace(directory: string | undefined): Promise<Space | undefined> {
+  if (directory === undefined) return undefined;
   const found = await Promise.all([statfs(directory), stat(directory)]).catch(() => undefined);
   if (found === undefined) return undefined;
   const [{ blocks, bavail, bsize, files, ffree }, { dev }] = found;

@@ -1,6 +1,15 @@
 import type { LeftoverFiles } from '../../data-dir/leftover-files.ts';
 import type { WalUsage } from '../../data-dir/wal-usage.ts';
 import type { WalRetention } from '../../platform/wal-retention.ts';
+import type { FindingCode } from '../../telemetry/findings/findings.ts';
+
+export interface MemberDisks {
+  readonly disks: readonly MemberDisk[];
+  /** What this process cannot see of the members on its host. Each is a sentence with a remedy. */
+  readonly gaps: readonly string[];
+  /** The findings that a disk which was not measured may still have. */
+  readonly unchecked: readonly FindingCode[];
+}
 
 /** One disk of a member. A member with `--wal-dir` can have two. */
 export interface MemberDisk {

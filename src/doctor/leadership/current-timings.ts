@@ -10,7 +10,7 @@ export async function readCurrentTimings(
   signal: AbortSignal,
   root?: string,
 ): Promise<Timings | undefined> {
-  const used = [...(await readUsedSettings(view, signal, root)).values()].find(({ complete }) => complete);
+  const used = [...(await readUsedSettings(view, signal, root)).values()].find(({ complete, isRecorded }) => complete || isRecorded);
   return (
     used && {
       heartbeatMs: Number(settingOf(used, 'heartbeat-interval') || DEFAULT_RAFT_TIMINGS.heartbeatMs),

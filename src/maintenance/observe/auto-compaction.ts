@@ -36,7 +36,7 @@ export async function readAutoCompaction(
   const members = view.members.map(({ id, status }, index) => ({
     id: hex(id),
     version: status?.version,
-    used: local.get(id) ?? remote[index],
+    used: local.launches.get(id) ?? remote[index],
   }));
   return retentionsOf(members, remembered);
 }

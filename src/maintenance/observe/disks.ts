@@ -6,10 +6,11 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { type DataPaths, readWalIdentity } from '../../data-dir/data-dir.ts';
 import { type DiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
 import type { Launch } from '../../platform/instances/types.ts';
+import { findDiskPaths } from '../../platform/record/observe.ts';
 import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { fetchVolumes } from '../../platform/sidecar/volume.ts';
 import { isErrno } from '../../util/errno.ts';
-import { findLocalMembers } from './local-members.ts';
+import { findLocalMembers, type LocalMembers } from './local-members.ts';
 
 /** The chart's DaemonSet mounts the data directory of its node here. */
 const NODE_DATA_DIR = join(VOLUME_PATH, 'node');
@@ -30,14 +31,19 @@ export function diskReader(cluster: ClusterConfig, config: Config): ReadDisks {
       return new Map(running.map(({ id, name }) => [hex(id), volumes?.get(name)?.disk]));
     }
     const key = running.map(({ id }) => id).join();
-    if (found?.key !== key) found = { key, directories: await findMemberDirectories(view, cluster, signal) };
-    return new Map(
-      await Promise.all([...found.directories].map(async ([id, { paths }]) => [hex(id), await readDiskRoom(paths.dataDir)] as const)),
-    );
+    if (found?.key !== key) {
+      const local = await findLocalMembers(view, cluster.endpoints, signal);
+      found = { key, directories: await findMemberDirectories(view, cluster, local) };
+    }
+    return new Map(await Promise.all([...found.directories].map(async ([id, each]) => [hex(id), await readRoom(each)] as const)));
   };
 }
 
-interface MemberDirectories {
+function readRoom({ paths, launch }: MemberDirectories): Promise<DiskRoom | undefined> {
+  return readDiskRoom(paths.dataDir, async () => (await findDiskPaths(paths, launch)).database);
+}
+
+export interface MemberDirectories {
   readonly paths: DataPaths;
   /** Undefined if the process of the member cannot be seen. */
   readonly launch?: Launch;
@@ -47,15 +53,18 @@ interface MemberDirectories {
 export async function findMemberDirectories(
   view: ClusterView,
   cluster: ClusterConfig,
-  signal: AbortSignal,
+  { launches }: LocalMembers,
 ): Promise<Map<bigint, MemberDirectories>> {
   const directories = new Map<bigint, MemberDirectories>();
   for (const dataDir of [NODE_DATA_DIR, cluster.dataDir].filter((each) => each !== undefined)) {
     const owner = await findOwner(dataDir, view);
     if (owner !== undefined) directories.set(owner, { paths: { dataDir, walDir: undefined } });
   }
-  for (const [id, launch] of await findLocalMembers(view, cluster.endpoints, signal))
-    if (launch.readAt !== undefined) directories.set(id, { paths: launch.readAt, launch });
+  for (const [id, launch] of launches) {
+    // The operator's `dataDir` may be newer than the record.
+    const isOverridden = launch.isRecorded === true && directories.has(id) && launch.dataDir !== cluster.dataDir;
+    if (launch.readAt !== undefined && !isOverridden) directories.set(id, { paths: launch.readAt, launch });
+  }
   return directories;
 }
 

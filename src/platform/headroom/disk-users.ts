@@ -1,14 +1,14 @@
 /** Finds out whether etcd or a kubelet uses a disk, from the host or from inside a pod. */
 import { lstat, readdir, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
+import { findDiskPath } from '../../data-dir/disk-path.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { listRunningInstances } from '../instances/list.ts';
+import { findDiskPaths, observeInstances } from '../record/observe.ts';
 import { VOLUME_PATH } from '../sidecar/pod.ts';
-import { isErrno } from '../../util/errno.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { DiskUsers, Kubelet } from './size.ts';
 
@@ -26,10 +26,10 @@ const K3S_SOURCE = /\/(?:k3s|rke2)\/agent\/containerd\//;
 /** Never rejects. The size of a database that this user may not read is 0. */
 export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config: Config): Promise<DiskUsers> {
   const mounts = await readMounts();
-  const dataDirs = await filterByDevice(await listEtcdDirectories(config), device);
-  const databaseSizes = await Promise.all(dataDirs.map((dataDir) => readSize(join(dataDir, 'member/snap/db'))));
+  const directories = await filterByDevice(await listEtcdDirectories(config), device);
+  const databaseSizes = await Promise.all(directories.map((directory) => readSize(join(directory, 'db'))));
   const [kubeletPath] = await filterByDevice(await listKubeletPaths(mounts), device);
-  const etcd = dataDirs.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) };
+  const etcd = directories.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) };
   if (kubeletPath === undefined) return { etcd };
   const ownBytes = await readTotalSize(ownDirectoriesBeside(kubeletPath, config, mounts), mounts);
   return { etcd, kubelet: { freeWithoutUs: freeBytes + ownBytes, threshold: await findThreshold(device, mounts) } };
@@ -44,12 +44,19 @@ async function findThreshold(device: number, mounts: readonly Mount[]): Promise<
   return imageDevices.length > 0 && !imageDevices.includes(device) ? 'nodefs' : 'imagefs';
 }
 
-/** Includes members of other clusters, which a full disk stops too. */
+/** Returns a path on the disk of each database and each WAL. Includes members of other clusters, which a full disk stops too. */
 async function listEtcdDirectories({ clusters }: Config): Promise<string[]> {
-  const instances = await listRunningInstances(abortAfter(DETECTION_TIMEOUT_MS)).catch(() => []);
-  const running = instances.flatMap(({ effective: { readAt } }) => [readAt?.dataDir, readAt?.walDir]);
-  const configured = Object.values(clusters).map(({ dataDir }) => dataDir);
-  return [...running, ...configured, ...KNOWN_DATA_DIRS].filter((path) => path !== undefined);
+  const instances = await observeInstances(abortAfter(DETECTION_TIMEOUT_MS)).catch(() => []);
+  const configured = Object.values(clusters).flatMap(({ dataDir }) => dataDir ?? []);
+  // Where the data is known to be below a usual directory, that directory says nothing more: it may be on another disk.
+  const isExplained = (usual: string): boolean =>
+    instances.some(({ effective: { dataDir } }) => dataDir !== undefined && isWithin(dataDir, usual));
+  const assumed = KNOWN_DATA_DIRS.filter((usual) => !isExplained(usual));
+  const disks = await Promise.all([
+    ...instances.flatMap(({ effective }) => (effective.readAt === undefined ? [] : [findDiskPaths(effective.readAt, effective)])),
+    ...[...configured, ...assumed].map((dataDir) => findDiskPaths({ dataDir, walDir: undefined })),
+  ]);
+  return disks.flatMap(({ database, wal }) => [database, wal]).filter((path) => path !== undefined);
 }
 
 async function listKubeletPaths(mounts: readonly Mount[]): Promise<string[]> {
@@ -72,13 +79,9 @@ async function filterByDevice(paths: readonly string[], device: number): Promise
   return paths.filter((_, index) => devices[index] === device);
 }
 
-/** Below a directory that only etcd's user may enter, that directory stands in. */
-async function readDevice(path: string): Promise<number | undefined> {
-  try {
-    return (await stat(path)).dev;
-  } catch (error) {
-    return isErrno(error, 'EACCES') && dirname(path) !== path ? readDevice(dirname(path)) : undefined;
-  }
+async function readDevice(directory: string): Promise<number | undefined> {
+  const path = await findDiskPath(directory);
+  return path === undefined ? undefined : (await stat(path).catch(() => undefined))?.dev;
 }
 
 async function readTotalSize(paths: readonly string[], mounts: readonly Mount[]): Promise<number> {

@@ -60,6 +60,10 @@ export interface Launch extends UsedSettings {
   readonly inside: Directories | undefined;
   /** The paths under which this process can read the directories, even if the host has no path for them. */
   readonly readAt: Directories | undefined;
+  /** The directories of the database and the WAL without symbolic links, as `init` has recorded them. */
+  readonly realDirectories?: { readonly database: string; readonly wal: string };
+  /** A file with settings that this user may not read, and that has changed since `init` recorded them. */
+  readonly changedFile?: string | undefined;
   /** Possible client credentials, best first, as paths of the host. The files may not exist. */
   readonly certificates: readonly Certificates[];
   /** The files that etcd loads for TLS, by flag, as paths of the host. */

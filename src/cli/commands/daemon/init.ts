@@ -3,7 +3,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Sets up this host for the systemd service. Finds the etcd, prompts for the store and tests it, and offers encryption and, on Kubernetes, a backup of the files of the control plane. Takes the first backup, and writes the configuration, the credentials and a drop-in for the service. The service also compacts and defragments etcd (docs/maintenance.md).\nOverwrites nothing, and can run again after a failure. Options that you give as flags or environment variables go into the configuration. Object store keys come from the environment or from ~/.aws.\nWith --yes, nothing is prompted for: the store is /var/lib/etcd-warden/backups unless you add --to, and backups are encrypted only if a flag asks for it.',
+    'Sets up this host for the systemd service. Finds the etcd, prompts for the store and tests it, and offers encryption and, on Kubernetes, a backup of the files of the control plane. Takes the first backup, and writes the configuration, the credentials and a drop-in for the service. The service also compacts and defragments etcd (docs/maintenance.md).\nOverwrites nothing but its record of the settings of etcd, and can run again after a failure. Options that you give as flags or environment variables go into the configuration. Object store keys come from the environment or from ~/.aws.\nWith --yes, nothing is prompted for: the store is /var/lib/etcd-warden/backups unless you add --to, and backups are encrypted only if a flag asks for it.',
   exitCodes: {
     3: 'the host is set up, but some stores lack the first backup',
     13: 'the host is set up, but the first backup is suspect',
@@ -18,6 +18,7 @@ export const definition = defineCommand({
     ['--encrypt', 'generate an age key, and encrypt the backups with it'],
     ['--no-control-plane-files', 'do not add the files of kubeadm, RKE2 or k3s to encrypted backups'],
     ACCEPT_CLUSTER,
+    ['--record', "only update the service's record of etcd's directories and settings"],
     ['--dry-run', 'show the files, without writing anything'],
     ['--yes', 'do not prompt, and do not ask for confirmation'],
   ],

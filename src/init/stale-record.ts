@@ -1,0 +1,49 @@
+/** Compares the record of the local etcd with what root reads now. The service cannot do that itself. */
+import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
+import { memberText } from '../util/names.ts';
+import { planRecord } from './etcd-record.ts';
+import { readState } from './files.ts';
+import { runsAsService } from './installed-service.ts';
+
+/**
+ * @param configFile only the configuration of the service needs a record
+ * @throws only when the signal aborts
+ */
+export async function findRecordWarnings(configFile: string | undefined, signal: AbortSignal): Promise<string[]> {
+  if (process.geteuid?.() !== 0 || configFile === undefined || !(await runsAsService(configFile, '/'))) return [];
+  const plan = await planRecord(signal).catch(() => undefined);
+  signal.throwIfAborted();
+  if (plan === undefined) return [`${RECORD_FILE} was not checked, because the settings of etcd could not be read in time`];
+  const problems = recordProblemsOf(plan.running, await readRecord());
+  const dropIns = await Promise.all(plan.files.filter(({ path }) => path !== RECORD_FILE).map(readState));
+  if (problems.length === 0 && dropIns.some((state) => state !== 'same'))
+    problems.push("the drop-in etcd-disks.conf, through which the service measures etcd's disks, is missing or stale");
+  return problems.map((problem) => `${problem}: run \`${RECORD_COMMAND}\``);
+}
+
+export function recordProblemsOf(running: readonly RecordedEtcd[], entries: readonly RecordedEtcd[]): string[] {
+  return running.flatMap((now) => {
+    const subject = now.label ?? memberText(now.name);
+    const recorded = entries.find(({ label, name }) => label === now.label && (label !== undefined || name === now.name));
+    if (recorded === undefined)
+      return [`the record of ${subject} is missing from ${RECORD_FILE}, so the service may not know its disk and its history retention`];
+    const before = valuesOf(recorded);
+    const changes = [...valuesOf(now)]
+      .filter(([name, value]) => value !== before.get(name))
+      .map(([name, value]) => `${name} is ${value ?? 'unset'}, recorded as ${before.get(name) ?? 'unset'}`);
+    return changes.length === 0 ? [] : [`the record of ${subject} in ${RECORD_FILE} is stale (${changes.join('; ')})`];
+  });
+}
+
+function valuesOf({ name, peerUrls, clientUrls, listenClientUrls, directories, settings }: RecordedEtcd): Map<string, string | undefined> {
+  return new Map([
+    ['name', name],
+    ['initial-advertise-peer-urls', peerUrls.join()],
+    ['advertise-client-urls', clientUrls.join()],
+    ['listen-client-urls', listenClientUrls.join()],
+    ['data-dir', directories?.dataDir],
+    ['the directory of the database', directories?.realDatabaseDir],
+    ['the directory of the WAL', directories?.realWalDir],
+    ...RECORDED_SETTINGS.map((flag) => [flag, settings.find((setting) => setting.name === flag)?.value] as const),
+  ]);
+}
