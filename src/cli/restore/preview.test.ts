@@ -63,6 +63,15 @@ describe('the preview text', () => {
     expect(late({ volumesAndNodes: false, before: undefined })).toContain('warning: only some volumes and nodes were compared');
   });
 
+  test('never presents an unfinished comparison as the whole effect', () => {
+    const part = { volumesAndNodes: true, before: undefined };
+    const error = { code: 'unreachable', message: 'the connection was lost' } as const;
+    const withoutDifferences = textOf({ ...previewed([], { part }), error });
+    expect(withoutDifferences).toContain('at revision 20 did not finish, so the effect of the restore is unknown.');
+    expect(withoutDifferences).not.toMatch(/nothing|--timeout/);
+    expect(textOf({ ...previewed([['/app/a', 'gone']], { part }), error })).toContain('The restore would at least remove 1 key.');
+  });
+
   test('shows names only on request, and otherwise the largest rows', () => {
     const many = Array.from({ length: 20 }, (_, index) => [`/registry/pods/n${index}/p`, 'gone'] as const);
     const preview = previewed([

@@ -103,7 +103,12 @@ function headline({ ageMs, time, compared, error }: Preview, detail: Detail): Te
       return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, and compare with that directory instead.`];
     return `${why} ${other}. If the cluster runs at a different address, set it in the configuration file or with --endpoints.`;
   }
-  return `${data}. The restore would ${effectsText(compared.groups)}, compared with ${currentDataText(compared.with)}.`;
+  const effects = effectsText(compared.groups);
+  const current = currentDataText(compared.with);
+  if (compared.part === undefined) return `${data}. The restore would ${effects ?? 'undo nothing'}, compared with ${current}.`;
+  const unfinished = `${data}. The comparison with ${current} did not finish`;
+  if (effects === undefined) return `${unfinished}, so the effect of the restore is unknown.`;
+  return `${unfinished}. The restore would at least ${effects}.`;
 }
 
 const EFFECT_VERBS = [
@@ -112,12 +117,12 @@ const EFFECT_VERBS = [
   ['gone', 'remove'],
 ] as const;
 
-function effectsText(groups: readonly Group[]): string {
+function effectsText(groups: readonly Group[]): string | undefined {
   const effects = EFFECT_VERBS.flatMap(([effect, verb]) => {
     const keys = groups.reduce((sum, group) => sum + group[effect], 0);
     return keys === 0 ? [] : `${verb} ${count(keys, 'key')}`;
   });
-  return effects.length === 0 ? 'undo nothing' : listText(effects);
+  return effects.length === 0 ? undefined : listText(effects);
 }
 
 function currentDataText({ kind, name, revision, quorum, sameHistory, refusal }: CurrentData): string {
@@ -137,7 +142,8 @@ function partText(part: ComparedPart | undefined, { error }: Preview): Text {
     ...(part.before === undefined ? [] : [`the keys before ${displayKey(part.before)}`]),
   ];
   const compared = done.length === 0 ? 'only some volumes and nodes' : `only ${done.join(', and ')}`;
-  return `warning: ${compared} were compared, because ${error?.message}. Use --timeout to allow more time`;
+  const advice = error?.code === 'timeout' ? '. Use `restore --preview` with --timeout to allow more time' : '';
+  return `warning: ${compared} were compared, because ${error?.message}${advice}`;
 }
 
 function groupsText(groups: readonly Group[], detail: Detail): Text {

@@ -69,6 +69,15 @@ describe('a comparison', () => {
     expect({ ranges: reached.ranges, key: String(reached.key) }).toEqual({ ranges: 2, key: '/z/1' });
   });
 
+  test('does not count a key as compared before its value is', async () => {
+    const keys: Keys = { a: [1n, 'x'], b: [1n, 'x'], c: [1n, 'x'] };
+    const stop = new AbortController();
+    const restored = side(keys, (key) => key === 'c' && stop.abort(new Error('enough')));
+    const reached = initialProgress();
+    await expect(compared(side(keys).side, restored.side, { sameHistory: false, signal: stop.signal, reached })).rejects.toThrow('enough');
+    expect(String(reached.key)).toBe('a');
+  });
+
   test('reads the priority prefixes first, and every key once', async () => {
     const order: string[] = [];
     const keys: Keys = Object.fromEntries(['a', 'm/1', 'n', 'p/1', 'z'].map((key) => [key, [1n, 'x']]));

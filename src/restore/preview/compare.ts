@@ -59,21 +59,25 @@ interface Undecided {
 
 export async function compareData(comparison: Comparison): Promise<void> {
   const { now, restored, sameHistory, ranges, first, own, tally, signal, reached } = comparison;
+  const undecided: Undecided[] = [];
+  // A key whose value waits in a batch has not been compared yet.
+  const advanceTo = (key: Buffer): void => {
+    reached.key = undecided[0]?.key ?? key;
+  };
   let seen = 0;
   const compare = (before: SideKey, after: SideKey): 'same' | 'changed' => {
-    reached.key = after.key;
+    advanceTo(after.key);
     seen += 1;
     if (seen % KEYS_PER_COLLECTION === 0) collectGarbage();
     // Within one history, every write has its own revision.
     return sameHistory && before.modRevision === after.modRevision ? 'same' : 'changed';
   };
   const { counts } = reached;
-  const undecided: Undecided[] = [];
   for (const [index, range] of ranges.entries()) {
     if (index <= first) reached.key = undefined;
     const options = { range, sameHistory, own, compare, signal, counts };
     for await (const { kind, key, before, after } of differences(now, restored, options)) {
-      reached.key = key;
+      advanceTo(key);
       if (kind === 'removed') tally.add(key, 'gone', before.lease !== 0n);
       else if (kind === 'added') tally.add(key, 'back', after.lease !== 0n);
       else if (sameHistory || before.valueBytes !== after.valueBytes || before.lease !== after.lease)
