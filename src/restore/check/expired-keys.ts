@@ -6,6 +6,7 @@
 import { withMember } from '../../etcd/client/member-client.ts';
 import { countKeys } from '../../etcd/kv/live-data.ts';
 import { LiveRange } from '../../etcd/kv/live-range.ts';
+import { MAX_PAGE_KEYS } from '../../etcd/kv/load-limit.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { RestoreRecord } from '../../format/types.ts';
@@ -39,7 +40,7 @@ export async function readExpirations(
     const keys = await readDeletedKeys(restored + 1n, status, access, deadline);
     if (keys === undefined) return undefined;
     await range.pin({}, deadline, restored);
-    for (const key of keys) if (((await range.get(key, deadline))?.lease ?? 0n) === 0n) return undefined;
+    if (!(await hadLeases(keys, range, deadline))) return undefined;
     return { expired: keys.length, keyCount: Number(await range.count(deadline)) };
   } catch {
     signal.throwIfAborted();
@@ -47,6 +48,14 @@ export async function readExpirations(
   } finally {
     range.close();
   }
+}
+
+async function hadLeases(keys: readonly Buffer[], range: LiveRange, signal: AbortSignal): Promise<boolean> {
+  for (let at = 0; at < keys.length; at += MAX_PAGE_KEYS) {
+    const records = await Promise.all(keys.slice(at, at + MAX_PAGE_KEYS).map((key) => range.get(key, signal)));
+    if (records.some((record) => record === undefined || record.lease === 0n)) return false;
+  }
+  return true;
 }
 
 /** The watch loads everything that clients have written since the restore. Counting keys loads no value. */
