@@ -5,6 +5,7 @@ import { formatBytes } from '../../util/units.ts';
 import { usageError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
+import type { LiveRange } from '../../etcd/kv/live-range.ts';
 import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import {
   type DiffCounts,
@@ -21,7 +22,7 @@ import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import type { ChangedField } from '../../inspect/objects/changed-fields.ts';
 import type { Json } from '../../kubernetes/types.ts';
 import { showValue, type ShownValue } from '../../inspect/display/value.ts';
-import { liveSide } from '../../inspect/live.ts';
+import { comparedLiveSide, liveSide } from '../../inspect/live.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import { unifiedLines } from '../../inspect/unified-diff.ts';
@@ -53,6 +54,7 @@ interface Side {
   readonly json: Record<string, unknown>;
   /** The opened backup or file, or the configuration of the running cluster. */
   readonly from: InspectedSnapshot | ClusterConfig;
+  readonly live?: LiveRange;
 }
 
 export async function diff(invocation: DiffInvocation): Promise<CommandResult> {
@@ -102,7 +104,15 @@ async function withSide<Result>(
   try {
     context.progress({ step: 'read', message: 'querying the cluster' });
     const { clusterId, revision } = await live.pin(range, context.signal);
-    return await work({ keys: liveSide(live), name: LIVE, revision, clusterId: hex(clusterId), json: liveJson(revision), from: cluster });
+    return await work({
+      keys: liveSide(live),
+      name: LIVE,
+      revision,
+      clusterId: hex(clusterId),
+      json: liveJson(revision),
+      from: cluster,
+      live,
+    });
   } finally {
     live.close();
   }
@@ -148,6 +158,10 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
   }
 }
 
+function comparedKeysOf(side: Side, { keys, revision }: Side, sameHistory: boolean): DiffSide {
+  return side.live === undefined ? side.keys : comparedLiveSide(side.live, { keys, revision, sameHistory });
+}
+
 async function compare(
   invocation: DiffInvocation,
   before: Side,
@@ -160,9 +174,10 @@ async function compare(
   const counts = noDifferences();
   const sameHistory = await haveSameHistory(before, after, signal);
   const { ranges, kubernetes } = await resolveRanges(target, [before, after], signal);
+  const beforeKeys = comparedKeysOf(before, after, sameHistory);
+  const afterKeys = comparedKeysOf(after, before, sameHistory);
   async function* found(): AsyncGenerator<Difference, void, undefined> {
-    for (const range of ranges)
-      yield* differences(before.keys, after.keys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
+    for (const range of ranges) yield* differences(beforeKeys, afterKeys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
   }
   /** Changed fields are not listed if the complete values are shown. */
   const fields = kubernetes && options.values !== true;

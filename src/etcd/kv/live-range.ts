@@ -1,22 +1,14 @@
-/**
- * Reads the keys of a live cluster at one revision, in order, with linearizable paged reads. Pages contain no values,
- * because a comparison by revision does not need them.
- */
+/** Reads the keys of a live cluster at one revision, in order, with linearizable paged reads. */
 import { WardenError } from '../../errors.ts';
-import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { type KeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
 import { keysDenied } from '../client/call-errors.ts';
+import { type ComparisonRead, type ExpectedKeys, readComparisonPages } from './comparison-pages.ts';
 import { FailoverClient } from './failover-client.ts';
+import { isAnyPageBounded } from './load-limit.ts';
 import { NUL, type Range, readPages, type Span } from './pages.ts';
+import { STATUS } from '../transport/codecs.ts';
 import { type PageRequest, RANGE_PAGE, type RangePage } from '../transport/range-page.ts';
 import type { ClusterAccess } from '../types.ts';
-
-export interface LiveRangeKey {
-  readonly key: Buffer;
-  readonly createRevision: bigint;
-  readonly modRevision: bigint;
-  readonly version: bigint;
-  readonly lease: bigint;
-}
 
 export interface LiveRangeBounds {
   readonly from?: Buffer | undefined;
@@ -29,6 +21,7 @@ export class LiveRange {
   readonly #client: FailoverClient;
   readonly #user: string | undefined;
   #pinned: { readonly clusterId: bigint; readonly revision: bigint } | undefined;
+  #allowsLargePages: boolean | undefined;
 
   constructor(access: ClusterAccess) {
     this.#client = new FailoverClient(access, { maxReplyBytes: MAX_REPLY_BYTES });
@@ -47,17 +40,34 @@ export class LiveRange {
   }
 
   /**
-   * Yields the keys in ascending order.
+   * Yields the keys in ascending order, without their values.
    * @throws WardenError `revision-compacted` if the cluster compacts the revision during the read
    */
-  async *keys(bounds: LiveRangeBounds, signal: AbortSignal): AsyncGenerator<LiveRangeKey, void, undefined> {
+  async *pages(bounds: LiveRangeBounds, signal: AbortSignal): AsyncGenerator<KeyValue[], void, undefined> {
     const { revision } = await this.pin(bounds, signal);
     const range: Range = (request) => this.#range({ ...request, revision, keysOnly: true }, signal);
-    for await (const { records } of readPages(range, spanOf(bounds))) yield* records.map(parseKeyValue);
+    for await (const { records } of readPages(range, spanOf(bounds))) yield records.map(parseKeyValue);
+  }
+
+  /** Like `pages`, but in fewer round trips and with more load on the member. */
+  async *comparisonPages(
+    bounds: LiveRangeBounds,
+    { expected, keysOnly }: { readonly expected: ExpectedKeys; readonly keysOnly: boolean },
+    signal: AbortSignal,
+  ): AsyncGenerator<KeyValue[], void, undefined> {
+    const { revision } = await this.pin(bounds, signal);
+    this.#allowsLargePages ??= await this.#probeLargePages(revision, signal);
+    const read: ComparisonRead = {
+      range: (request, requestSignal) => this.#range({ ...request, revision, keysOnly }, requestSignal),
+      span: spanOf(bounds),
+      expected,
+      allowsLargePages: this.#allowsLargePages,
+    };
+    for await (const { records } of readComparisonPages(read, signal)) yield records.map(parseKeyValue);
   }
 
   /** A key with its value; undefined when it did not exist at the revision. */
-  async get(key: Buffer, signal: AbortSignal): Promise<(LiveRangeKey & { readonly value: Buffer }) | undefined> {
+  async get(key: Buffer, signal: AbortSignal): Promise<KeyValue | undefined> {
     const { revision } = await this.pin({ from: key, to: Buffer.concat([key, NUL]) }, signal);
     const { records } = await this.#range({ key, revision }, signal);
     return records.map(parseKeyValue)[0];
@@ -71,6 +81,16 @@ export class LiveRange {
 
   close(): void {
     this.#client.close();
+  }
+
+  async #probeLargePages(revision: bigint, signal: AbortSignal): Promise<boolean> {
+    try {
+      const { dbSizeInUse, header } = await this.#client.run('reading the database size', signal, ({ call }) => call(STATUS, {}));
+      return isAnyPageBounded({ dbSizeInUse: Number(dbSizeInUse), revision: header?.revision ?? 0n }, revision);
+    } catch {
+      // The size only affects the speed. If the cluster is unreachable, the first page reports that.
+      return false;
+    }
   }
 
   async #range(request: PageRequest, signal: AbortSignal): Promise<RangePage> {
@@ -90,6 +110,6 @@ export class LiveRange {
   }
 }
 
-function spanOf({ from, to }: LiveRangeBounds): Span {
+export function spanOf({ from, to }: LiveRangeBounds): Span {
   return { key: from === undefined || from.length === 0 ? NUL : from, rangeEnd: to ?? NUL };
 }

@@ -19,3 +19,15 @@ export const MAX_PAGE_KEYS = MAX_LOADED_VALUES - 2;
 export function isReplayBounded(inUseBytes: number): boolean {
   return inUseBytes <= MAX_LOADED_BYTES;
 }
+
+/** Only a comparison that an operator waits for requests several pages at once. */
+export const MAX_CONCURRENT_PAGES = 8;
+
+/**
+ * Whether a page of any length at `revision` stays within the limit. The sizes in a backup cannot show that, because
+ * values may have grown since. Neither can a member that lags behind, or a server that reports no size.
+ */
+export function isAnyPageBounded(member: { readonly dbSizeInUse: number; readonly revision: bigint }, revision: bigint): boolean {
+  const isSizeKnown = member.dbSizeInUse > 0 && member.revision >= revision;
+  return isSizeKnown && member.dbSizeInUse <= MAX_LOADED_BYTES;
+}

@@ -1,29 +1,11 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encode } from '../../../test/support/etcd/protobuf.ts';
+import { rangeModel } from '../../../test/support/etcd/range-model.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
-import { NUL, type Range, readPages, type Span } from './pages.ts';
+import { NUL, readPages, type Span } from './pages.ts';
 
-/** Reads keys in latin1 from a model of etcd's Range. */
 async function read(sorted: readonly string[], span: Span) {
-  const indexOf = (key: Uint8Array | undefined): number => {
-    const text = Buffer.from(key!).toString('latin1');
-    let [low, high] = [0, sorted.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (sorted[middle]! < text) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  };
-  const cost = { requests: 0, countedKeys: 0 };
-  const range: Range = async ({ key, rangeEnd, limit }) => {
-    const [from, to] = [indexOf(key), NUL.equals(rangeEnd!) ? sorted.length : indexOf(rangeEnd)];
-    const page = sorted.slice(from, Math.min(to, from + Number(limit)));
-    cost.requests += 1;
-    cost.countedKeys += to - from;
-    return { count: BigInt(to - from), more: from + page.length < to, records: page.map((one) => encode([1, Buffer.from(one, 'latin1')])) };
-  };
+  const { range, cost } = rangeModel(sorted);
   const pages = await Array.fromAsync(readPages(range, span));
   const keys = pages.flatMap(({ records }) => records.map((record) => keyOf(record).toString('latin1')));
   return { ...cost, keys, spans: pages.map((page) => page.span) };

@@ -23,17 +23,21 @@ export interface Page {
 }
 
 /** The usual size of a page of large values. */
-const PAGE_BYTES = 4 * 2 ** 20;
+export const PAGE_BYTES = 4 * 2 ** 20;
 const FIRST_PAGE_KEYS = 16;
-/** Counting this many keys takes etcd about as long as a round trip. */
-const MAX_COUNTED_KEYS = 4_000n;
+/** Counting the keys of this many pages takes etcd about as long as serving one. */
+const MAX_COUNTED_PAGES = 64;
 
 /**
  * For each page, etcd counts all keys up to the end of the range, so small pages of a large range take quadratic time.
  * A request therefore ends with the keys that share the first `depth` bytes of its start. With a million keys, the page
  * after /jobs/0012345 ends at /jobs/0013. Only the page that starts there counts further, to /jobs/002.
  */
-export async function* readPages(range: Range, { key: first, rangeEnd: last }: Span): AsyncGenerator<Page, void, undefined> {
+export async function* readPages(
+  range: Range,
+  { key: first, rangeEnd: last }: Span,
+  maxKeys: number = MAX_PAGE_KEYS,
+): AsyncGenerator<Page, void, undefined> {
   let limit = FIRST_PAGE_KEYS;
   let depth = 0;
   let widening = 1;
@@ -48,11 +52,11 @@ export async function* readPages(range: Range, { key: first, rangeEnd: last }: S
 
     const { records, more, count } = page;
     const lastRecord = records.at(-1);
-    if (lastRecord !== undefined) limit = fittingKeysOf(records);
+    if (lastRecord !== undefined) limit = fittingKeysOf(records, maxKeys);
     if (more && lastRecord !== undefined) {
       const next: Buffer = Buffer.concat([keyOf(lastRecord), NUL]);
       yield { records, span: { key, rangeEnd: next } };
-      if (count > MAX_COUNTED_KEYS) depth = narrowed(depth, sharedLengthOf(keyOf(records[0]!), keyOf(lastRecord)));
+      if (count > MAX_COUNTED_PAGES * maxKeys) depth = narrowed(depth, sharedLengthOf(keyOf(records[0]!), keyOf(lastRecord)));
       widening = 1;
       key = next;
     } else {
@@ -77,10 +81,13 @@ async function fetchIfSmallEnough(
   }
 }
 
-/** Adjacent keys often have similar sizes. */
-function fittingKeysOf(records: readonly Buffer[]): number {
-  const bytes = records.reduce((sum, record) => sum + record.length, 0);
-  return Math.max(1, Math.min(MAX_PAGE_KEYS, Math.floor((PAGE_BYTES * records.length) / bytes)));
+/** Returns the length of the page after these records. Adjacent keys often have similar sizes. */
+export function fittingKeysOf(records: readonly Buffer[], maxKeys: number = MAX_PAGE_KEYS): number {
+  return Math.max(1, Math.min(maxKeys, Math.floor((PAGE_BYTES * records.length) / bytesOf(records))));
+}
+
+export function bytesOf(records: readonly Buffer[]): number {
+  return records.reduce((sum, record) => sum + record.length, 0);
 }
 
 /** Goes halfway to the prefix that the keys of the last page share. */

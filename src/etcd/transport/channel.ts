@@ -19,6 +19,8 @@ export const COMMON_OPTIONS: ChannelOptions = {
   'grpc.keepalive_permit_without_calls': 0,
   // A shared connection would make status calls wait behind a snapshot.
   'grpc.use_local_subchannel_pool': 1,
+  // With HTTP/2's default window, a response takes one round trip for each 64 KiB.
+  'grpc-node.flow_control_window': 4 * 2 ** 20,
 };
 
 export interface Codec<Request, Reply> {

@@ -104,7 +104,8 @@ class IndexDirectory implements KeyDirectory {
   async #readEntries(index: number, signal: AbortSignal): Promise<Iterable<LocatedEntry>> {
     const { index: file, subject } = this.#options;
     const block = this.#blocks[index]!;
-    const bytes = await file.read(block.offset, block.length, signal);
+    // Copy the block, because it is decoded lazily, and another iterator may read from the file meanwhile.
+    const bytes = Buffer.from(await file.read(block.offset, block.length, signal));
     const [first] = decodeBlock(bytes, subject);
     if (first === undefined || Buffer.compare(first.key, block.lower) < 0)
       throw indexInvalid(`block ${index} does not match the block list`, subject.id);

@@ -136,6 +136,7 @@ async function compareWithCurrent(
   const data = await openData(chosen?.recoveryPoint ?? source.backup ?? { path: source.name }, inputs, context);
   opened.push(data);
   const revision = content.revision ?? data.revision;
+  const stored = snapshotSide(data.directory, revision);
   let now: DiffSide<PreviewKey>;
   let present: CurrentData;
   if (cluster instanceof Error) {
@@ -146,7 +147,7 @@ async function compareWithCurrent(
     present = { kind: 'database', name: path!, revision: database.revision, quorum: false, sameHistory, ...refusalOf(cluster) };
   } else {
     const sameHistory = await isSameCluster(cluster, data, revision, inputs.keyPrefix, signal);
-    now = cluster.side(!sameHistory);
+    now = cluster.side(!sameHistory, stored);
     present = { kind: 'cluster', name: inputs.access!.name, revision: cluster.revision, quorum: cluster.quorum, sameHistory };
   }
   // Without an index, the entire file is read in a single sequential pass.
@@ -155,7 +156,7 @@ async function compareWithCurrent(
   progress({ step: 'compare', message: `comparing ${source.name} with ${present.name}` });
   await compareData({
     now,
-    restored: restrictedTo(content, snapshotSide(data.directory, revision)),
+    restored: restrictedTo(content, stored),
     ranges: first > 0 ? prefixesFirst(PRIORITY_PREFIXES) : [{}],
     first,
     sameHistory: present.sameHistory,

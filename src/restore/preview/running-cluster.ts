@@ -1,13 +1,17 @@
-/** Reads the running cluster as one side of a comparison, with as little load on the cluster as possible. */
+/** Reads the running cluster as one side of a comparison. */
 import { WardenError } from '../../errors.ts';
+import { type ComparisonRead, readComparisonPages } from '../../etcd/kv/comparison-pages.ts';
 import { keyText, type LiveKey } from '../../etcd/kv/keys-client.ts';
-import { NUL, type Range, readPages } from '../../etcd/kv/pages.ts';
+import { spanOf } from '../../etcd/kv/live-range.ts';
+import { isAnyPageBounded } from '../../etcd/kv/load-limit.ts';
+import { NUL, type Page, type Range, readPages } from '../../etcd/kv/pages.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { MemberClient } from '../../etcd/client/member-client.ts';
 import type { PageRequest, RangePage } from '../../etcd/transport/range-page.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
+import { withFallbackOnTimeout } from '../../inspect/live.ts';
 import type { SameEtcdRequest } from '../../inspect/same-etcd.ts';
 import type { OpenedSnapshot } from '../../inspect/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
@@ -22,13 +26,17 @@ export interface RunningCluster {
   readonly live: SameEtcdRequest['live'];
   /** Checks whether the cluster has different changes at the backup's revisions, which means that it was rolled back. */
   readonly hasDiverged: (backup: OpenedSnapshot, revision: bigint) => Promise<boolean>;
-  /** @param values whether to read the values too, which puts much more load on the cluster */
-  side(values: boolean): DiffSide<PreviewKey>;
+  /**
+   * @param values whether to read the values too, which puts much more load on the cluster
+   * @param other the data with which the cluster is compared
+   */
+  side(values: boolean, other: DiffSide): DiffSide<PreviewKey>;
   close(): void;
 }
 
 interface PinnedMember extends Pick<RangePage, 'clusterId' | 'revision'> {
   readonly member: MemberClient;
+  readonly allowsLargePages: boolean;
 }
 
 /** A plan should not wait for a cluster that has lost quorum. */
@@ -45,14 +53,18 @@ export async function openRunningCluster(access: ClusterAccess, signal: AbortSig
   try {
     const request = { key: NUL, rangeEnd: NUL, limit: 1n, keysOnly: true, serializable: !quorum };
     const { clusterId, revision } = await withTimeout(PROBE_TIMEOUT_MS, signal, (deadline) => member.page(request, deadline));
+    // The size from the probe may lack the latest writes. Without a size, the comparison is only slower.
+    const status = await withTimeout(PROBE_TIMEOUT_MS, signal, (deadline) => member.status(deadline)).catch(() => undefined);
+    const allowsLargePages = status !== undefined && isAnyPageBounded(status, revision);
+    const pinned: PinnedMember = { member, clusterId, revision, allowsLargePages };
     const hasDiverged = async (snapshot: OpenedSnapshot, last: bigint): Promise<boolean> => {
-      const range = rangeOf({ member, clusterId, revision }, {}, signal);
+      const range = rangeOf(pinned, {}, signal);
       return haveLastWritesChanged(snapshot, last, range, signal).catch(() => {
         signal.throwIfAborted();
         return false;
       });
     };
-    return { ...clusterReader({ member, clusterId, revision }, signal), hasDiverged, quorum, close: () => member.close() };
+    return { ...clusterReader(pinned, signal), hasDiverged, quorum, close: () => member.close() };
   } catch (error) {
     member.close();
     throw error;
@@ -60,10 +72,8 @@ export async function openRunningCluster(access: ClusterAccess, signal: AbortSig
 }
 
 /** One member serves all reads from its local data, without contacting the other members. */
-function clusterReader(
-  { member, clusterId, revision }: PinnedMember,
-  signal: AbortSignal,
-): Omit<RunningCluster, 'hasDiverged' | 'quorum' | 'close'> {
+function clusterReader(pinned: PinnedMember, signal: AbortSignal): Omit<RunningCluster, 'hasDiverged' | 'quorum' | 'close'> {
+  const { member, clusterId, revision } = pinned;
   return {
     clusterId,
     revision,
@@ -74,21 +84,39 @@ function clusterReader(
         return new Map<string, LiveKey>(found.map((each) => [keyText(each.key), each]));
       },
     },
-    side: (values) => ({
-      async *keys({ from = NUL, to = NUL }, own) {
-        const range = rangeOf({ member, clusterId, revision }, { revision, keysOnly: !values }, own);
-        for await (const { records } of readPages(range, { key: from, rangeEnd: to })) {
-          for (const record of records) {
-            const { key, createRevision, modRevision, version, lease, value } = parseKeyValue(record);
-            const common = { createRevision, modRevision, version, lease, value: notRead };
-            if (!values) yield { ...common, key, valueBytes: undefined };
-            // Copy the key, because a view would retain all values in its page.
-            else yield { ...common, key: Buffer.from(key), valueBytes: value.length, digest: digestOf(value) };
-          }
-        }
-      },
-    }),
+    side: (values, other) => sideOf(pinned, values, other),
   };
+}
+
+function sideOf(pinned: PinnedMember, values: boolean, other: DiffSide): DiffSide<PreviewKey> {
+  const common = { revision: pinned.revision, keysOnly: !values };
+  const fast: DiffSide<PreviewKey> = {
+    keys(bounds, signal) {
+      const read: ComparisonRead = {
+        range: (request, requestSignal) => rangeOf(pinned, common, requestSignal)(request),
+        span: spanOf(bounds),
+        expected: other.keys(bounds, signal),
+        allowsLargePages: pinned.allowsLargePages,
+      };
+      return parsePages(readComparisonPages(read, signal), values);
+    },
+  };
+  const slow: DiffSide<PreviewKey> = {
+    keys: (bounds, signal) => parsePages(readPages(rangeOf(pinned, common, signal), spanOf(bounds)), values),
+  };
+  return withFallbackOnTimeout(fast, slow);
+}
+
+async function* parsePages(pages: AsyncIterable<Page>, values: boolean): AsyncGenerator<PreviewKey, void, undefined> {
+  for await (const { records } of pages) {
+    for (const record of records) {
+      const { key, createRevision, modRevision, version, lease, value } = parseKeyValue(record);
+      const common = { createRevision, modRevision, version, lease, value: notRead };
+      if (!values) yield { ...common, key, valueBytes: undefined };
+      // Copy the key, because a view would retain all values in its page.
+      else yield { ...common, key: Buffer.from(key), valueBytes: value.length, digest: digestOf(value) };
+    }
+  }
 }
 
 function notRead(): never {

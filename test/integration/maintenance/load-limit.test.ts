@@ -1,11 +1,13 @@
 // @programs etcd-3.6
 /** Records the requests that only inform, and computes what etcd loads for each. The values are scaled down. */
+import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { compareByKey } from '../../../src/etcd/hashkv/key-comparison.ts';
-import { LiveRange } from '../../../src/etcd/kv/live-range.ts';
+import { type ComparisonRead, readComparisonPages } from '../../../src/etcd/kv/comparison-pages.ts';
+import { LiveRange, spanOf } from '../../../src/etcd/kv/live-range.ts';
 import { measureLiveData } from '../../../src/maintenance/observe/live-data.ts';
-import { openRunningCluster } from '../../../src/restore/preview/running-cluster.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { decode, encode, integer, type Message, messages } from '../../support/etcd/protobuf.ts';
 import { memberState } from '../../support/maintenance/plans.ts';
@@ -89,12 +91,12 @@ function loadOfWatch(request: Message, history: readonly Write[]): number {
 /** Each returns the number of keys that it has found. */
 const READERS: Record<string, (written: Awaited<ReturnType<typeof write>>) => Promise<number | undefined>> = {
   'live data and top writers': async (written) => (await measure(written))?.largest?.reduce((sum, { keys }) => sum + keys, 0),
-  async diff() {
+  async 'list of keys'() {
     const range = new LiveRange(cluster.access());
-    return (await Array.fromAsync(range.keys({}, signal)).finally(() => range.close())).length;
+    return (await Array.fromAsync(range.pages({}, signal)).finally(() => range.close())).flat().length;
   },
-  'preview of keys': () => preview(false),
-  'preview of values': () => preview(true),
+  'comparison of keys': ({ live }) => compare(live, true),
+  'comparison of values': ({ live }) => compare(live, false),
   async 'comparison of members'({ revision, live }) {
     const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, endpoint: cluster.endpoints[0]! }));
     const context = { signal, progress: () => undefined };
@@ -103,9 +105,17 @@ const READERS: Record<string, (written: Awaited<ReturnType<typeof write>>) => Pr
   },
 };
 
-async function preview(values: boolean): Promise<number> {
-  const running = await openRunningCluster(cluster.access(), signal);
-  return (await Array.fromAsync(running.side(values).keys({}, signal)).finally(() => running.close())).length;
+/** At full scale, the database would be too large for large pages. inspect/live-comparison.test.ts tests that decision. */
+async function compare(live: readonly Write[], keysOnly: boolean): Promise<number> {
+  return withMember(cluster.access(), cluster.endpoints[0]!, async (client) => {
+    const read: ComparisonRead = {
+      range: (request) => client.page({ ...request, keysOnly }, signal),
+      span: spanOf({}),
+      expected: Readable.from(live.map(({ key }) => ({ key: Buffer.from(key) }))),
+      allowsLargePages: false,
+    };
+    return (await Array.fromAsync(readComparisonPages(read, signal))).flatMap(({ records }) => records).length;
+  });
 }
 
 test('no request that only informs makes etcd load more than 64 of its largest values', async () => {
