@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { loadSharedConfigFiles } from '@smithy/core/config';
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { CaBundle } from '../http-agent.ts';
+import { orUndefined } from '../../util/fallback.ts';
 
 export interface SharedSettings {
   /** Undefined unless the user has named a profile. */
@@ -21,6 +22,7 @@ export interface SharedSettings {
 }
 
 export function sharedFiles(env: NodeJS.ProcessEnv = process.env): { readonly filepath: string; readonly configFilepath: string } {
+  ensureHome();
   return {
     filepath: expandHome(env['AWS_SHARED_CREDENTIALS_FILE'] || '~/.aws/credentials'),
     configFilepath: expandHome(env['AWS_CONFIG_FILE'] || '~/.aws/config'),
@@ -62,6 +64,14 @@ export function isPathStyle({ endpoint, pathStyle, isPathStyleSet }: S3StoreConf
   if (isPathStyleSet === true) return pathStyle;
   // Few servers other than AWS have a host name for each bucket.
   return shared.pathStyle ?? (pathStyle || (endpoint === undefined && shared.endpoint !== undefined));
+}
+
+/**
+ * `homedir()` throws without HOME for a user that the user database lacks, such as a dynamic user without nss-systemd.
+ * The SDK calls it too, even if it is given both files.
+ */
+function ensureHome(): void {
+  if (orUndefined(homedir) === undefined) process.env['HOME'] = '/';
 }
 
 function expandHome(path: string): string {
