@@ -45,3 +45,21 @@ test('a store that cannot be listed gives no hint', async () => {
   store.fail('list', new WardenError('store-unavailable', 'down'));
   expect(await findForeignSnapshotsHint([store], signal)).toBeUndefined();
 });
+
+const manifestOn = (day: number): string => `prod/202612${day}T100000000Z-k3f9qa.r5.json`;
+
+test('several locations are named by their newest backup, whatever their names, and however many objects come first', async () => {
+  const filler = Array.from({ length: 5000 }, (_, index) => `mon/${index}`);
+  const keys = [`fri/${manifestOn(25)}`, ...filler, `thu/${manifestOn(24)}`, `thu/${manifestOn(31)}`, `wed/${manifestOn(30)}`];
+  expect(await hintFor('/b', keys)).toMatch(/3 locations, newest first: \/b\/thu \(cluster prod, 2026-12-31.*\/b\/wed.*\/b\/fri.*--from$/);
+});
+
+test('the locations of all stores count, and the hint says if one could not be searched', async () => {
+  const stores = [29, 30, 31].map((day) => {
+    const store = memoryStore('any');
+    store.objects.set(`etcd/${manifestOn(day)}`, { body: Buffer.alloc(1), modified: new Date(0) });
+    if (day === 31) store.fail('list', new WardenError('store-unavailable', 'down'));
+    return { ...store, location: `/${day}` };
+  });
+  expect(await findForeignSnapshotsHint(stores, signal)).toMatch(/\/30\/etcd.*\/29\/etcd.*may be newer backups/);
+});

@@ -3,15 +3,18 @@
  * prefix. Only names and sizes are used, because foreign objects are never read.
  */
 import { posix } from 'node:path';
+import { timeOfId } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
-import { count } from '../util/plural.ts';
+import { count, shortList } from '../util/plural.ts';
 import { command, quote } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { downloadHint } from './remote-file.ts';
 
 /** A bucket may hold millions of unrelated objects. */
 const MAX_OBJECTS = 5_000;
+const MAX_LOCATIONS = 50_000;
+const MAX_SHOWN_LOCATIONS = 5;
 const TIMEOUT_MS = 5_000;
 /** Not even an empty database can be compressed below this. */
 const MIN_SNAPSHOT_BYTES = 200;
@@ -20,30 +23,72 @@ const SNAPSHOT_SUFFIX = /\.(?:db|snapshot)(?:\.(?:gz|zst|zip|age|xz|bz2))*$/i;
 const SNAPSHOT_WORD = /snapshot|etcd|backup|^on-demand-/i;
 const OTHER_SUFFIX = /\.(?:log|txt|md|sh|json|ya?ml|conf|prom|pem|crt|key|part|tmp|sha\d*|sha\d+sum|md5)$/i;
 
-/** @returns a hint, or undefined if the stores hold nothing of the kind or cannot be listed in time */
-export async function findForeignSnapshotsHint(stores: readonly Store[], signal: AbortSignal): Promise<string | undefined> {
-  const hints = await Promise.all(stores.map(async (store) => hintOf(store, await listForeignObjects(store, signal))));
-  return hints.find((hint) => hint !== undefined);
+/** The backups of one cluster, in a store above or below the given one. */
+interface OtherLocation {
+  readonly root: string;
+  readonly cluster: string;
+  readonly newestMs: number;
 }
 
-async function listForeignObjects(store: Store, signal: AbortSignal): Promise<ObjectInfo[]> {
+interface Contents {
+  readonly store: Store;
+  readonly objects: readonly ObjectInfo[];
+  readonly locations: readonly OtherLocation[];
+  readonly isComplete: boolean;
+}
+
+/** @returns a hint, or undefined if the stores hold nothing of the kind or cannot be listed in time */
+export async function findForeignSnapshotsHint(stores: readonly Store[], signal: AbortSignal): Promise<string | undefined> {
+  const contents = await Promise.all(stores.map((store) => listContents(store, signal)));
+  const snapshotHints = contents.flatMap(({ store, objects }) => snapshotHintOf(store, objects) ?? []);
+  return locationsHintOf(contents) ?? (snapshotHints.join('. ') || undefined);
+}
+
+/** Once it has found a backup, it lists beyond {@link MAX_OBJECTS}, because directories that are named by date list the newest last. */
+async function listContents(store: Store, signal: AbortSignal): Promise<Contents> {
   const objects: ObjectInfo[] = [];
+  const locations = new Map<string, OtherLocation>();
+  const contents = (isComplete: boolean): Contents => ({ store, objects, locations: [...locations.values()], isComplete });
   try {
     for await (const object of store.list('', { signal: abortAfter(TIMEOUT_MS, signal) })) {
-      if (objects.push(object) >= MAX_OBJECTS) break;
+      if (parseKey(object.key) !== undefined) continue;
+      const address = `${baseOf(store)}/${object.key}`;
+      const location = locationOf(address);
+      // Keys are sorted, and an ID starts with its time, so the last manifest of a directory is the newest.
+      if (location !== undefined) locations.set(posix.dirname(address), location);
+      if (locations.size === 0) objects.push(object);
+      if (objects.length >= MAX_OBJECTS || locations.size >= MAX_LOCATIONS) return contents(false);
     }
+    return contents(true);
   } catch {
     // The objects so far still help, and the caller reports a store that fails.
     signal.throwIfAborted();
+    return contents(false);
   }
-  return objects.filter(({ key }) => parseKey(key) === undefined);
 }
 
-function hintOf({ kind, location }: Store, objects: readonly ObjectInfo[]): string | undefined {
-  const base = location.replace(/\/$/, '');
-  const root = objects.map(({ key }) => storeRootOf(`${base}/${key}`)).find((each) => each !== undefined);
-  if (root !== undefined) return `there are backups in ${root}: use ${command('--from', root)}`;
+function baseOf({ location }: Store): string {
+  return location.replace(/\/$/, '');
+}
 
+function locationsHintOf(contents: readonly Contents[]): string | undefined {
+  const newestFirst = contents.flatMap(({ locations }) => locations).sort((a, b) => b.newestMs - a.newestMs);
+  const [newest] = newestFirst;
+  if (newest === undefined) return undefined;
+  const caveat = contents.every(({ isComplete }) => isComplete) ? '' : '. Not everything could be searched, so there may be newer backups';
+  const roots = new Set(newestFirst.map(({ root }) => root));
+  if (roots.size === 1) return `there are backups in ${newest.root}: use ${command('--from', newest.root)}${caveat}`;
+
+  // The locations may belong to different clusters, so the operator chooses.
+  const described = newestFirst.map(
+    ({ root, cluster, newestMs }) => `${quote(root)} (cluster ${cluster}, ${new Date(newestMs).toISOString()})`,
+  );
+  return `there are backups in ${roots.size} locations, newest first: ${shortList(described, MAX_SHOWN_LOCATIONS)}. Choose one with --from${caveat}`;
+}
+
+function snapshotHintOf(store: Store, objects: readonly ObjectInfo[]): string | undefined {
+  const { kind, location } = store;
+  const base = baseOf(store);
   const snapshots = objects.filter(looksLikeSnapshot).sort((a, b) => a.modified.getTime() - b.modified.getTime());
   const newest = snapshots.at(-1);
   if (newest === undefined) {
@@ -54,11 +99,12 @@ function hintOf({ kind, location }: Store, objects: readonly ObjectInfo[]): stri
   return `${location} has ${found} of another tool, such as ${quote(newest.key)}: ${usageOf(kind, `${base}/${newest.key}`)}`;
 }
 
-/** Returns the location of the store, if the address is that of a manifest: `STORE/CLUSTER/MANIFEST`. */
-function storeRootOf(address: string): string | undefined {
+/** Returns undefined unless the address is that of a manifest: `STORE/CLUSTER/MANIFEST`. */
+function locationOf(address: string): OtherLocation | undefined {
   const parts = address.split('/');
-  const isManifest = parseKey(parts.slice(-2).join('/'))?.type === 'manifest';
-  return isManifest ? parts.slice(0, -2).join('/') : undefined;
+  const key = parseKey(parts.slice(-2).join('/'));
+  if (key?.type !== 'manifest') return undefined;
+  return { root: parts.slice(0, -2).join('/'), cluster: key.cluster, newestMs: timeOfId(key.id) ?? 0 };
 }
 
 function looksLikeSnapshot({ key, size }: ObjectInfo): boolean {
