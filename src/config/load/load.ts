@@ -15,6 +15,7 @@ import { envNameOfFlag, type Option, type Origin, type Use } from '../options/op
 import { OPTIONS } from '../options/table.ts';
 import { belowPrefix, splitClusterName } from '../store-prefix.ts';
 import { WATCHED, watchedGiven } from '../options/watched.ts';
+import { joinedStoresWarningsOf } from './joined-stores.ts';
 import { lookAlikeWarningsOf, withLookAlikes } from './look-alikes.ts';
 import { ConfigError, type ConfigProblem } from './problems.ts';
 import { resolveSection, type Entry, type Given, type GivenValue } from './schema.ts';
@@ -223,7 +224,7 @@ function scopeToPrefix(config: Config, prefix: string | undefined): Pick<LoadedC
 function warningsOf({ warnings, entries, env }: LoadContext): string[] {
   const ambiguities = entries.flatMap(({ ambiguity }) => ambiguity ?? []);
   const unexpanded = unexpandedValuesOf(entries, env).map(({ warning }) => warning);
-  return unique([...unexpanded, ...warnings, ...ambiguities, ...lookAlikeWarningsOf(entries)]);
+  return unique([...unexpanded, ...warnings, ...ambiguities, ...lookAlikeWarningsOf(entries), ...joinedStoresWarningsOf(entries)]);
 }
 
 function hasConnectionOptions({ env, flags, entries }: LoadContext): boolean {
