@@ -112,3 +112,25 @@ describe('the habits of other tools', () => {
     expect(await runRejected(args)).toEqual({ code: 2, text: expect.stringMatching(/\/missing\/a\.yaml[^]*no such file/) });
   });
 });
+
+describe('a repeated flag', () => {
+  async function warningsFor(...flags: string[]): Promise<readonly string[]> {
+    const output = recordedOutput();
+    expect(await runCli(['config', 'print', '--to', directory, ...flags], { env: {}, output })).toBe(0);
+    return output.errLines;
+  }
+
+  test('causes a warning if a value is dropped, and the last one is used', async () => {
+    const flags = ['--keep-last', '1', '--keep-last=2'];
+    expect(await warningsFor(...flags)).toEqual(['warning: --keep-last is given twice, and only the last value is used']);
+    expect(await cluster([], flags)).toMatchObject({ retention: { keepLast: 2 } });
+  });
+
+  test('causes a warning if it contradicts itself', async () => {
+    expect(await warningsFor('--no-discover', '--discover')).toEqual([expect.stringContaining('both true and false')]);
+  });
+
+  test('causes none if it forms a list, or has the same value', async () => {
+    expect(await warningsFor('--endpoints', 'a:2379', '--endpoints', 'b:2379', '--keep-last', '1', '--keep-last=1')).toEqual([]);
+  });
+});

@@ -4,11 +4,14 @@ import { goBoolean } from '../config/load/given-values.ts';
 import { usageError } from '../errors.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';
+import { type GivenFlag, repetitionWarningsOf } from './repeated-flags.ts';
 
 export interface AdaptedArgs {
   readonly args: readonly string[];
   /** Flags that were explicitly set to their default. They override environment variables, but commander ignores them. */
   readonly switched: Readonly<Record<string, boolean | string>>;
+  /** About flags that take one value, but were given several. */
+  readonly warnings?: readonly string[];
 }
 
 /** Rewrites the arguments for commander. */
@@ -18,15 +21,17 @@ export function adaptArgs(args: readonly string[], program: Command): AdaptedArg
   if (command === undefined) return { args, switched: {} };
   const adapted = [command.name()];
   const switched: Record<string, boolean | string> = {};
+  const givenFlags: GivenFlag[] = [];
   const rest = args.toSpliced(at, 1);
   for (let index = 0; index < rest.length; index += 1) {
     const arg = rest[index]!;
-    if (arg === '--') return { args: [...adapted, ...rest.slice(index)], switched };
+    if (arg === '--') return { args: [...adapted, ...rest.slice(index)], switched, warnings: repetitionWarningsOf(givenFlags) };
     const { name, value } = parseFlag(arg);
     const option = name === undefined ? undefined : optionOf(command, name);
     if (option === undefined) adapted.push(arg);
     else if (option.required || option.optional) {
       adapted.push(`--${name}${value === undefined ? '' : `=${value}`}`);
+      givenFlags.push({ option, value: value ?? rest[index + 1] });
       // The next argument is the value even if it looks like a flag, unless it is a flag of this command.
       if (value === undefined && option.required && index + 1 < rest.length) {
         const next = rest[++index]!;
@@ -39,12 +44,13 @@ export function adaptArgs(args: readonly string[], program: Command): AdaptedArg
       const on = value === undefined ? true : goBoolean(value);
       if (typeof on === 'string') throw usageError(`--${name} accepts only true or false`);
       const wanted = on !== (option.negate && option.long === `--${name}`);
+      givenFlags.push({ option, value: wanted });
       if (wanted !== option.negate) adapted.push(option.long!);
       // Commander reports `true` for `discover` even without a flag. The string shows that the flag was given.
       else switched[option.attributeName()] = wanted ? 'true' : false;
     }
   }
-  return { args: adapted, switched };
+  return { args: adapted, switched, warnings: repetitionWarningsOf(givenFlags) };
 }
 
 /** Returns the index of the command: the first argument, or the first one after flags and their values. */

@@ -25,7 +25,7 @@ export async function runCli(
   try {
     const run = async (definition: NamedCommand, args: readonly string[], options: Options): Promise<void> => {
       const allOptions = { ...options, ...withoutOwnFlags(definition, adapted.switched) };
-      code = await runCommand(requestOf(definition, args, allOptions, environment));
+      code = await runCommand({ ...requestOf(definition, args, allOptions, environment), argWarnings: adapted.warnings });
     };
     const program = await buildProgram(output, run, argv);
     // Skipped for `--help`, because this import takes as long as everything else together.

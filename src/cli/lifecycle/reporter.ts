@@ -43,9 +43,9 @@ export class Reporter {
   }
 
   reportConfigNotes(): void {
-    const { output, isDaemon } = this.#request;
+    const { output, isDaemon, argWarnings = [] } = this.#request;
     const { loaded, flagWarnings, local } = this.#config;
-    for (const warning of [...loaded.warnings, ...flagWarnings]) {
+    for (const warning of [...argWarnings, ...loaded.warnings, ...flagWarnings]) {
       if (isDaemon) this.logger.warn({}, warning);
       else printNote(output, warning, 'warning');
     }

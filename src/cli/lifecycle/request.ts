@@ -24,6 +24,8 @@ export interface CommandRequest extends CliEnvironment {
   readonly isDaemon: boolean;
   /** The command gets an empty configuration. */
   readonly skipsConfig: boolean;
+  /** What the parser has noticed on the command line. */
+  readonly argWarnings?: readonly string[] | undefined;
 }
 
 export function requestOf(
