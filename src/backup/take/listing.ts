@@ -5,6 +5,7 @@ import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { trustOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { storesText } from '../../util/names.ts';
 import { SLOW_STORE_GRACE_MS } from './stores/destinations.ts';
 import { learnSuccessions, runningRelatives, supersededWarning } from './succession.ts';
 import type { BackupRun, SnapshotRun } from './backup-run.ts';
@@ -20,6 +21,7 @@ const HISTORY_LISTING_TIMEOUT_MS = 30_000;
  */
 export async function listStores(run: BackupRun, view: ClusterView): Promise<Catalog> {
   const { cluster, access, stores, destinations, context } = run;
+  context.progress({ step: 'choose', message: `listing ${storesText(stores)}` });
   const listed = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(context.config),
     timeoutMs(soFar) {
@@ -29,6 +31,7 @@ export async function listStores(run: BackupRun, view: ClusterView): Promise<Cat
     },
   });
   destinations.dropUnreachable(listed);
+  context.progress({ step: 'choose', message: 'comparing the members with the backups in the stores' });
   const catalog = await learnSuccessions(listed, view, { cluster, stores: destinations.responsive }, context);
   run.hooks.onRelatives?.(runningRelatives(catalog, view, access));
   return catalog;

@@ -3,6 +3,7 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { READABLE } from '../../store/local/network-share.ts';
+import { storesText } from '../../util/names.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
 import { checkSpool, neededBytes, prepareSpoolDirectory } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
@@ -18,14 +19,16 @@ export async function prepareTarget(
   space: StoreSpace,
 ): Promise<SnapshotTarget> {
   const { cluster, destinations, assignment } = run;
-  const { config } = run.context;
+  const { config, progress } = run.context;
   const { recipients } = cluster.encryption;
   const isEncrypted = recipients.length > 0;
   const storedBytesOf = (plainBytes: number): number => neededBytes(plainBytes, assignment.parent?.manifest);
   const largestDatabase = Math.max(0, ...candidates.map(({ status }) => status.dbSize));
   const expectedBytes = storedBytesOf(largestDatabase);
 
+  progress({ step: 'choose', message: `checking ${storesText(destinations.responsive)}` });
   await space.checkStores(expectedBytes);
+  progress({ step: 'choose', message: 'preparing the snapshot' });
   // Only the daemon sets a deadline, and it copies the backup to slow stores later.
   if (run.deadlineMs !== undefined) {
     const throttled = findThrottledStores(run, largestDatabase, run.deadlineMs);

@@ -65,6 +65,14 @@ test('without a fault, restore and prune succeed', async () => {
   expect(await countBackups()).toBe(1);
 });
 
+test('a backup that waits for a store names the store, not the members', async () => {
+  const s3Options = { endpoint: nginx.url, retries: 0 };
+  const setup = product({ directory: temporaryDirectory('waiting'), cluster, noDisk: true, s3: { gateway, bucket: 'backups' }, s3Options });
+  nginx.fail(504, 'all');
+  await expect(setup.backup()).rejects.toThrow('504');
+  expect(setup.progress.at(-1)?.message).toBe('listing the store s3');
+});
+
 test('a size limit is a warning of config check, until a backup in another store exceeds it', async () => {
   await gateway.createBucket('limited');
   const s3Options = { endpoint: nginx.limitedUrl, retries: 0 };
