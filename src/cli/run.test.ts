@@ -595,6 +595,24 @@ describe('commands that change stores', () => {
     expect((await remove('20261120T02')).code).toBe(0);
   });
 
+  test.each([
+    [['--store', 'disk'], 3, [expect.stringContaining('copies this backup back to disk, because it is still on share')]],
+    [['--from', 'disk'], 3, [expect.stringContaining('copies this backup back to disk, if it is still on share')]],
+    [['--store', 'disk'], 1, []],
+    [[], 3, []],
+  ])('delete %j with keepLast %i warns only if the backup will be copied back', async (flags, keepLast, errLines) => {
+    const storeOf = (): object => ({
+      type: 'local',
+      path: seeded((one) => {
+        for (const hour of [1, 2]) seedBackup(one, { time: at(hour), stores: ['disk', 'share'] });
+      }),
+    });
+    const config = join(directory, 'two-stores.yaml');
+    const clusters = { prod: { endpoints: ['etcd.invalid:2379'], retention: { keepLast } } };
+    writeFileSync(config, JSON.stringify({ stateDir: `${directory}/state`, clusters, stores: { disk: storeOf(), share: storeOf() } }));
+    expect(await call(['delete', '20261120T01', '--config', config, ...flags])).toMatchObject({ code: 0, errLines });
+  });
+
   test('delete rejects an unknown store', async () => {
     const path = seedThree();
     expect((await call(['delete', 'latest', '--store', 'nope', '--from', path])).errLines[0]).toContain('there is no store named nope');

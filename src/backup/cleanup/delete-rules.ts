@@ -1,12 +1,16 @@
 /** Decides whether `delete` may remove a backup. Pure. */
+import { sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
+import { wantedOn } from '../../catalog/store-retention.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { neededBackups } from '../../changes/retention.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
+import type { ClusterPolicy } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
+import { listText } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 
 export interface DeletionRequest {
@@ -65,6 +69,28 @@ export function planDeletion(
     if (guards.length > 0) throw refused(`cannot delete ${backup.id} from ${store.name}: ${guards.join('; ')}`, guardHint(backup, catalog));
     return { store, newer };
   });
+}
+
+/**
+ * Says where a deleted backup will return. Nothing records a deletion, so it looks like a lost copy, which is repaired.
+ * @param catalog from before the deletion
+ * @param gone the stores from which the backup was deleted
+ */
+export function copyBackWarningsOf(
+  backup: Backup,
+  catalog: Catalog,
+  gone: ReadonlySet<string>,
+  policy: ClusterPolicy | undefined,
+): string[] {
+  const isWanted = (store: string): boolean => policy === undefined || wantedOn(catalog, store, policy).has(backup.id);
+  const targets = [...gone].filter((store) => backup.manifest.stores.includes(store) && isWanted(store));
+  const remaining = sourcesOf(backup).filter((store) => !gone.has(store));
+  const sources = remaining.length > 0 ? remaining : backup.unasked;
+  if (targets.length === 0 || sources.length === 0) return [];
+  const reason = `${remaining.length > 0 ? 'because' : 'if'} it is still on ${listText(sources)}`;
+  return [
+    `the daemon or the next \`run --once\` copies this backup back to ${listText(targets)}, ${reason}. To prevent that, delete it from all stores, or give a store shorter \`retention\` rules of its own`,
+  ];
 }
 
 function guardHint({ id, held }: Backup, { generations }: Catalog): string {

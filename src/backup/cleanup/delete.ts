@@ -8,7 +8,7 @@ import { refused } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
-import { type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
+import { copyBackWarningsOf, type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
 
 type StoreRemoval = Removal & { readonly store: string };
 
@@ -21,7 +21,7 @@ interface DeleteOptions extends DeletionRequest {
 export async function deleteBackup(
   { stores, settings, ...request }: DeleteOptions,
   context: JobContext,
-): Promise<{ id: string; removals: StoreRemoval[] }> {
+): Promise<{ id: string; removals: StoreRemoval[]; warnings: string[] }> {
   const { catalog } = request;
   const { backup, holders } = findTarget(request);
   const changes = await readClusterChanges(stores, catalog, context);
@@ -42,5 +42,5 @@ export async function deleteBackup(
   if (settings !== undefined && gone.size > 0) await forgetBackup(id, settings, context);
   const isGoneEverywhere = backup.copies.every(({ store, manifest }) => manifest === 'missing' || gone.has(store));
   if (isGoneEverywhere) await pruneFilesOnlyStores(stores, clearance, new Set([id]), context);
-  return { id, removals };
+  return { id, removals, warnings: copyBackWarningsOf(backup, catalog, gone, settings?.retention) };
 }

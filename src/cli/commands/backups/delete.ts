@@ -1,3 +1,4 @@
+import { printNote } from '../../output/terminal.ts';
 import { storesNamed, withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
@@ -13,7 +14,11 @@ export const definition = defineCommand({
     withCatalog(invocation, async ({ stores, catalog, settings }) => {
       const from = storesNamed(invocation, stores);
       const { deleteBackup } = await import('../../../backup/cleanup/delete.ts');
-      const { id, removals } = await deleteBackup({ id: invocation.arguments[0]!, from, stores, catalog, settings }, invocation.context);
+      const { id, removals, warnings } = await deleteBackup(
+        { id: invocation.arguments[0]!, from, stores, catalog, settings },
+        invocation.context,
+      );
+      for (const warning of warnings) printNote(invocation.output, warning, 'warning');
       const results = removals.map(({ store, outcome, kept, reason: objection }) => {
         const objects = kept.map(({ key, until, reason }) => ({ key, until: until?.toISOString() ?? null, reason }));
         return { store, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }) };
