@@ -10,6 +10,7 @@ import { asError } from '../../errors.ts';
 import { openBucket, type Bucket } from '../../store/s3/bucket.ts';
 import { CallFault } from '../../store/calls.ts';
 import type { Attempt } from '../../store/s3/calls.ts';
+import { fetchFateOfOldVersions } from '../../store/s3/google/settings.ts';
 import { hasInvalidBody } from '../../store/s3/query-setting.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { fetchGoogleBucketFacts } from './google-bucket.ts';
@@ -69,6 +70,12 @@ async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSig
   const locked = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
   const facts = { lock: lock === undefined ? 'unknown' : locked ? 'on' : 'off', gaps } as const;
   if (versioning === undefined) return { ...facts, versions: 'unknown' };
+  if (await bucket.isAtGoogle()) {
+    const versions = await fetchFateOfOldVersions(bucket, signal);
+    if (versions !== 'denied') return { ...facts, versions, hasGoogleRules: true };
+    valueOrGap(versions, 'the lifecycle rules of the bucket', 's3:GetLifecycleConfiguration');
+    return { ...facts, versions: 'unknown' };
+  }
   const lifecycle = valueOrGap(
     await query(bucket, (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal),
     'the lifecycle rules of the bucket',

@@ -1,6 +1,6 @@
 /** Evaluates what a versioned bucket does with deleted backups. */
 import type { LifecycleRule } from '@aws-sdk/client-s3';
-import type { BucketConfig, GsStoreConfig, S3StoreConfig } from '../../config/types.ts';
+import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { oldVersionsRule } from '../../store/s3/google/lifecycle.ts';
 import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
@@ -13,6 +13,8 @@ export interface BucketFacts {
   readonly lock: 'on' | 'off' | 'unknown';
   /** The existing lifecycle rules, if `versions` is `kept`. Undefined if the server does not support lifecycle rules. */
   readonly rules?: readonly LifecycleRule[] | undefined;
+  /** Set for an S3 store at Google. */
+  readonly hasGoogleRules?: true;
   readonly gaps: readonly string[];
 }
 
@@ -28,12 +30,12 @@ export function removesOldVersions({ Status, NoncurrentVersionExpiration, Filter
   return Status === 'Enabled' && NoncurrentVersionExpiration !== undefined && !tagged && prefix.startsWith(covered);
 }
 
-export function evaluateVersioning(store: BucketConfig, { versions, rules, lock }: BucketFacts): Finding[] {
+export function evaluateVersioning(store: BucketConfig, { versions, rules, lock, hasGoogleRules }: BucketFacts): Finding[] {
   if (versions !== 'kept') return [];
   const { name, bucket } = store;
   const found = { code: 'old-versions-stay', subject: name } as const;
   const lacksRule = { ...found, measured: `bucket ${bucket} has versioning, and no lifecycle rule that removes old versions` };
-  if (store.type === 'gs') return [{ ...lacksRule, steps: [addGoogleRule(store)] }];
+  if (store.type === 'gs' || hasGoogleRules === true) return [{ ...lacksRule, steps: [addGoogleRule(store)] }];
   if (rules !== undefined) return [{ ...lacksRule, steps: [addRule(store, rules)] }];
   const measured = `bucket ${bucket} has versioning, and its server does not support lifecycle rules`;
   if (lock !== 'off')
@@ -70,7 +72,7 @@ function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
 }
 
 /** An update replaces all rules, so there is no single command that is safe. */
-function addGoogleRule({ bucket, prefix }: GsStoreConfig): Step {
+function addGoogleRule({ bucket, prefix }: BucketConfig): Step {
   const rule = oldVersionsRule(prefix === '' ? '' : `${prefix}/`);
   return {
     title: `add ${rule} to the list \`rule\` in a file with the existing rules, and apply that file`,

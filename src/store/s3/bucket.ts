@@ -1,4 +1,5 @@
 import { ListObjectsV2Command, type StorageClass } from '@aws-sdk/client-s3';
+import { isGoogleEndpoint } from '../../config/formats/store-address.ts';
 import type { BucketConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -7,6 +8,7 @@ import { createS3Calls, type Attempt, type S3Calls } from './calls.ts';
 import { createClients } from './client.ts';
 import { createGoogleClients } from './google/client.ts';
 import { permissionName } from './google/hints.ts';
+import { readSharedSettings } from './shared-settings.ts';
 import { TUNING, type Tuning } from '../tuning.ts';
 
 interface ObjectName {
@@ -42,6 +44,8 @@ export interface Bucket extends S3Calls {
   isListed(key: string, signal: AbortSignal): Promise<boolean>;
   /** Lists permissions of AWS under the names that the provider of the bucket has for them. */
   permissionsText(...permissions: readonly string[]): string;
+  /** Sends no request, but the endpoint may be in the settings of the AWS tools. */
+  isAtGoogle(): Promise<boolean>;
   close(): void;
 }
 
@@ -80,6 +84,10 @@ export function openBucket(config: BucketConfig, tools: { readonly logger: Logge
     permissionsText(...permissions) {
       const names = permissions.map((permission) => permissionName(clients.last().config, permission));
       return [...new Set(names)].join(', ').replace(/, (?!.*, )/, ' and ');
+    },
+    async isAtGoogle() {
+      if (config.type === 'gs') return true;
+      return isGoogleEndpoint(config.endpoint ?? (await readSharedSettings(config.profile)).endpoint);
     },
     close: () => clients.close(),
   };

@@ -7,11 +7,13 @@
  */
 import { statSync } from 'node:fs';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
+import { isGoogleEndpoint } from '../../config/formats/store-address.ts';
 import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { agentOptions, readCaFile, checkProxy, routeOf, TunnelAgent, withSystemCas, type Route } from '../http-agent.ts';
 import { watchResponder } from '../responder.ts';
 import { credentialsFailure } from './credentials.ts';
+import { adaptToGoogle } from './google/hmac.ts';
 import { checkResponses } from './responses.ts';
 import { DEFAULT_REGION, serviceOf, type Service } from './service-features.ts';
 import { isPathStyle, readSharedSettings, sharedFiles, type SharedSettings } from './shared-settings.ts';
@@ -68,6 +70,7 @@ export function createClients(config: S3StoreConfig): Clients {
         stamp = now;
         signedRegion = region ?? config.region ?? shared.region;
         client = new S3Client(clientConfig({ ...effective, pathStyle: known.pathStyle, region: signedRegion }, shared));
+        if (isGoogleEndpoint(endpoint)) adaptToGoogle(client);
         checkResponses(client, responder);
         created.push(client);
         if (config.checksum === 'crc32') sendUnsignedOverTls(client, known);

@@ -12,6 +12,8 @@ import {
 } from '@aws-sdk/client-s3';
 import type { ObjectInfo, Refusal, StoreNote } from '../types.ts';
 import type { Bucket } from './bucket.ts';
+import { oldVersionsRule } from './google/lifecycle.ts';
+import { fetchFateOfOldVersions } from './google/settings.ts';
 import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
 
 export interface Locks {
@@ -34,6 +36,20 @@ function lifecycleRule(prefix: string): string {
     AbortIncompleteMultipartUpload: { DaysAfterInitiation: 7 },
   };
   return JSON.stringify({ Rules: [rule] });
+}
+
+/** Returns a lifecycle rule that removes old versions, in the format of the service, unless the bucket is known to have one. */
+async function findMissingRule(bucket: Bucket, signal: AbortSignal): Promise<string | undefined> {
+  const { Bucket, prefix } = bucket;
+  if (await bucket.isAtGoogle()) return (await fetchFateOfOldVersions(bucket, signal)) === 'removed' ? undefined : oldVersionsRule(prefix);
+  const rules = await querySetting(
+    bucket,
+    'lifecycle rules',
+    (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })),
+    signal,
+  );
+  const hasRule = typeof rules === 'object' && rules.Rules?.some((rule) => rule.NoncurrentVersionExpiration !== undefined) === true;
+  return hasRule ? undefined : lifecycleRule(prefix);
 }
 
 /** Returns 0 if the bucket has no default retention. VersityGW enforces one, but does not report it with the object. */
@@ -81,16 +97,11 @@ export function openLocks(bucket: Bucket): Locks {
   async function noteOldVersions(signal: AbortSignal): Promise<void> {
     const versions = await querySetting(bucket, 'versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
     if (typeof versions !== 'object' || versions.Status !== 'Enabled') return;
-    const rules = await querySetting(
-      bucket,
-      'lifecycle rules',
-      (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })),
-      signal,
-    );
-    if (typeof rules === 'object' && rules.Rules?.some((rule) => rule.NoncurrentVersionExpiration !== undefined) === true) return;
+    const rule = await findMissingRule(bucket, signal);
+    if (rule === undefined) return;
     addNote(
       'old-versions-stay',
-      `the bucket keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${lifecycleRule(bucket.prefix)}`,
+      `the bucket keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${rule}`,
     );
   }
 

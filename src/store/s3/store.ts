@@ -7,14 +7,12 @@ import { openBucket } from './bucket.ts';
 import { deleteObject } from './delete.ts';
 import { openGoogleProtection } from './google/protection.ts';
 import { headObject } from './head.ts';
-import { openLifecycle } from './lifecycle.ts';
 import { listObjects } from './list.ts';
-import { openLocks } from './locks.ts';
 import { checkPartSize, uploadFile } from './multipart.ts';
+import { openS3Protection } from './protection.ts';
 import { putObject } from './put.ts';
 import { sourceOf } from './read.ts';
 import { sweepUploads } from './sweep.ts';
-import { openVersions } from './versions.ts';
 import type { Tuning } from '../tuning.ts';
 
 /**
@@ -24,10 +22,7 @@ import type { Tuning } from '../tuning.ts';
 export function openS3Store(config: BucketConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): RemoteStore {
   const bucket = openBucket(config, tools);
   const source = sourceOf(bucket);
-  const { locks, versions, readExpiry } =
-    config.type === 'gs'
-      ? openGoogleProtection(bucket)
-      : { locks: openLocks(bucket), versions: openVersions(bucket), readExpiry: openLifecycle(bucket) };
+  const { locks, versions, readExpiry } = config.type === 'gs' ? openGoogleProtection(bucket) : openS3Protection(bucket);
   return {
     name: config.name,
     kind: config.type,

@@ -7,8 +7,10 @@ import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BucketConfig, GsStoreConfig } from '../../../src/config/types.ts';
 import { queryBucket } from '../../../src/doctor/backups/buckets.ts';
+import { evaluateVersioning } from '../../../src/doctor/backups/old-versions.ts';
 import { WardenError } from '../../../src/errors.ts';
 import { testStores } from '../../../src/store/connection-test.ts';
+import type { RemoteStore } from '../../../src/store/request-size.ts';
 import { withHiddenObjects } from '../../../src/store/hidden-objects.ts';
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
@@ -52,8 +54,10 @@ function openConfig(config: BucketConfig): Store {
 const open = (bucket: string, changes: Partial<GsStoreConfig> = {}): Store => openConfig(google.storeConfig(bucket, changes));
 /** Reaches Google's own host names, as in a company. */
 const throughProxy = () => ({ endpoint: undefined, proxy: google.url, caFile: google.caFile });
-const openWithHmac = (bucket: string): Store =>
-  openConfig(google.gateway.storeConfig(bucket, 'backups', { ...throughProxy(), endpoint: 'https://storage.googleapis.com' }));
+const hmacConfig = (bucket: string) =>
+  google.gateway.storeConfig(bucket, 'backups', { ...throughProxy(), endpoint: 'https://storage.googleapis.com' });
+const openWithHmac = (bucket: string): Store => openConfig(hmacConfig(bucket));
+const rule = (condition: string): string => `<Rule><Action><Delete/></Action><Condition>${condition}</Condition></Rule>`;
 const largeSpool = () => completeSpool(join(google.directory, randomUUID()), LARGE);
 const upload = (store: Store, key: string) => store.upload(key, largeSpool(), { signal });
 const writes = (): ApiRequest[] => google.api.requests.filter(({ method }) => method === 'PUT' || method === 'POST');
@@ -87,7 +91,8 @@ describe('requests', () => {
 
   test('of `config check --connect` pass, and leave nothing', async () => {
     await google.createBucket('checked');
-    const store = open('checked');
+    const store: RemoteStore = open('checked');
+    await store.checkRequestSize!({ signal });
     expect(await testStores([store], { signal, progress() {} })).toMatchObject([{ location: 'gs://checked/backups', error: undefined }]);
     expect(await Array.fromAsync(store.list('', { signal }))).toEqual([]);
   });
@@ -303,6 +308,35 @@ describe.each([
     });
   });
 
+  test('the lifecycle rules show when objects expire, or else the objects do', async () => {
+    const state = await google.createBucket(`expires-${name}`, { lifecycle: rule('<Age>30</Age><MatchesPrefix>backups/</MatchesPrefix>') });
+    await openBucket(`expires-${name}`).put('one', BODY, { signal });
+    const expiry = () => openBucket(`expires-${name}`).readExpiry!([{ key: 'one', size: 7 }], { signal });
+    expect(await expiry()).toEqual({ afterMs: 30 * DAY_MS });
+    state.denied = ['storage.buckets.get'];
+    state.objectHeaders = { 'x-goog-expiration': new Date(Date.now() + 20 * DAY_MS).toUTCString() };
+    expect(await expiry()).toEqual({ afterMs: 20 * DAY_MS });
+  });
+
+  test('the original of an overwritten or deleted object is read by its generation', async () => {
+    await google.createBucket(`versioned-${name}`);
+    await keepVersions(google.gateway, `versioned-${name}`);
+    const store = openBucket(`versioned-${name}`);
+    for (const key of ['c/deleted', 'c/overwritten']) await store.put(key, BODY, { signal });
+    await store.delete('c/deleted', { signal });
+    await google.gateway.client.send(
+      new PutObjectCommand({ Bucket: `versioned-${name}`, Key: 'backups/c/overwritten', Body: 'forged content' }),
+    );
+    for (const key of ['c/deleted', 'c/overwritten']) expect(await withHiddenObjects(store).get(key, { signal })).toEqual(BODY);
+
+    const [deleted] = await Array.fromAsync(store.versions!.list('c/', { signal }));
+    expect(await store.versions!.isLocked(deleted!, { signal })).toBe(false);
+    google.api.buckets.set(`versioned-${name}`, {
+      objectHeaders: { 'x-goog-object-lock-mode': 'GOVERNANCE', 'x-goog-object-lock-retain-until-date': '2999-01-01T00:00:00Z' },
+    });
+    expect(await store.versions!.isLocked(deleted!, { signal })).toBe(true);
+  });
+
   test("denials name Google's details, permissions and roles", async () => {
     const state = await google.createBucket(`denied-${name}`, { denied: ['storage.objects.delete', 'storage.buckets.get'] });
     const store = openBucket(`denied-${name}`);
@@ -335,7 +369,6 @@ test.each([
 
 describe('the settings of a bucket', () => {
   const facts = (bucket: string) => queryBucket(google.storeConfig(bucket), { logger: silentLogger, signal });
-  const rule = (condition: string): string => `<Rule><Action><Delete/></Action><Condition>${condition}</Condition></Rule>`;
 
   test('keep a deletion from hiding a protected object', async () => {
     const state = await google.createBucket('retained', { retentionSeconds: 3600 });
@@ -371,30 +404,25 @@ describe('the settings of a bucket', () => {
     await expect(open('xml-only').delete('one', { signal })).rejects.toThrow('does not report the retention policy');
   });
 
-  test('show when objects expire, or else the objects do', async () => {
-    const state = await google.createBucket('expires', { lifecycle: rule('<Age>30</Age><MatchesPrefix>backups/</MatchesPrefix>') });
-    await open('expires').put('one', BODY, { signal });
-    const expiry = () => open('expires').readExpiry!([{ key: 'one', size: 7 }], { signal });
-    expect(await expiry()).toEqual({ afterMs: 30 * DAY_MS });
-    state.denied = ['storage.buckets.get'];
-    state.objectHeaders = { 'x-goog-expiration': new Date(Date.now() + 20 * DAY_MS).toUTCString() };
-    expect(await expiry()).toEqual({ afterMs: 20 * DAY_MS });
+  test("show an HMAC key whether old versions are removed, and the advice is in Google's format", async () => {
+    const state = await google.createBucket('old');
+    await keepVersions(google.gateway, 'old');
+    async function advice(): Promise<string[]> {
+      const store = openWithHmac('old');
+      await store.put('one', BODY, { signal });
+      await store.delete('one', { signal });
+      const findings = evaluateVersioning(hmacConfig('old'), await queryBucket(hmacConfig('old'), { logger: silentLogger, signal }));
+      return [...store.remarks!, ...findings].map((each) => JSON.stringify(each));
+    }
+    expect(await advice()).toEqual([expect.stringContaining('daysSinceNoncurrentTime'), expect.stringContaining('gcloud storage')]);
+    state.lifecycle = rule('<DaysSinceNoncurrentTime>7</DaysSinceNoncurrentTime>');
+    expect(await advice()).toEqual([]);
   });
-});
 
-test('the original of an overwritten or deleted object is read by its generation', async () => {
-  await google.createBucket('versioned');
-  await keepVersions(google.gateway, 'versioned');
-  const store = open('versioned');
-  for (const key of ['c/deleted', 'c/overwritten']) await store.put(key, BODY, { signal });
-  await store.delete('c/deleted', { signal });
-  await google.gateway.client.send(new PutObjectCommand({ Bucket: 'versioned', Key: 'backups/c/overwritten', Body: 'forged content' }));
-  for (const key of ['c/deleted', 'c/overwritten']) expect(await withHiddenObjects(store).get(key, { signal })).toEqual(BODY);
-
-  const [deleted] = await Array.fromAsync(store.versions!.list('c/', { signal }));
-  expect(await store.versions!.isLocked(deleted!, { signal })).toBe(false);
-  google.api.buckets.set('versioned', {
-    objectHeaders: { 'x-goog-object-lock-mode': 'GOVERNANCE', 'x-goog-object-lock-retain-until-date': '2999-01-01T00:00:00Z' },
+  test("are read in Google's format if only the environment names the endpoint", async () => {
+    await google.createBucket('ambient', { lifecycle: rule('<Age>30</Age>') });
+    vi.stubEnv('AWS_ENDPOINT_URL_S3', 'https://storage.googleapis.com');
+    const store = openConfig({ ...hmacConfig('ambient'), endpoint: undefined });
+    expect(await store.readExpiry!([{ key: 'one', size: 7 }], { signal })).toEqual({ afterMs: 30 * DAY_MS });
   });
-  expect(await store.versions!.isLocked(deleted!, { signal })).toBe(true);
 });

@@ -75,7 +75,8 @@ export class XmlApi {
     if (isJsonApi) reply ??= bucketResource(state);
     if (hasToken) reply ??= rejectionOf(request);
     reply ??= refusalOf(request, state);
-    reply ??= hasHmac ? await this.#send(method, url.pathname + url.search, headers, body) : await this.#serve(request, state, url, body);
+    const isLikeS3 = hasHmac && !['lifecycle', 'versions', 'generation'].some((name) => request.query.has(name));
+    reply ??= isLikeS3 ? await this.#send(method, url.pathname + url.search, headers, body) : await this.#serve(request, state, url, body);
 
     const own = Object.entries(reply.headers ?? {}).filter(([name]) => !name.startsWith('x-amz-'));
     const ofObject = reply.status === 200 && request.key !== '' ? state.objectHeaders : {};
@@ -126,7 +127,8 @@ export class XmlApi {
     const { Versions = [] } = await this.#gateway.client.send(
       new ListObjectVersionsCommand({ Bucket: bucket, Prefix: query.get('prefix') ?? '' }),
     );
-    const isInteroperable = headers['x-goog-interop-list-objects-format'] === 'enabled';
+    const vendor = headers.authorization?.startsWith('AWS4-') === true ? 'amz' : 'goog';
+    const isInteroperable = headers[`x-${vendor}-interop-list-objects-format`] === 'enabled';
     const [root, id] = isInteroperable ? ['ListVersionsResult', 'VersionId'] : ['ListBucketResult', 'Generation'];
     const oldestFirst = [...Map.groupBy(Versions, ({ Key }) => Key).values()].flatMap((ofKey) => ofKey.toReversed());
     const entries = oldestFirst.map(({ Key, VersionId = 'null', IsLatest, LastModified, ETag, Size }) => {

@@ -23,8 +23,7 @@ const REQUEST_HEADERS: Readonly<Headers> = {
 const REDUNDANT_HEADERS =
   /^(?:amz-sdk-.*|x-amzn-trace-id|x-amz-user-agent|x-amz-server-side-encryption|x-amz-server-side-encryption-customer-key-md5)$/;
 
-const RESPONSE_HEADERS: Readonly<Headers> = {
-  'x-guploader-uploadid': 'x-amz-request-id',
+const LOCK_HEADERS: Readonly<Headers> = {
   'x-goog-object-lock-mode': 'x-amz-object-lock-mode',
   'x-goog-object-lock-retain-until-date': 'x-amz-object-lock-retain-until-date',
 };
@@ -47,19 +46,37 @@ export function toGoogleRequest(request: HttpRequest): Pick<HttpRequest, 'header
   if (request.method === 'POST') headers['content-length'] ??= '0';
   if ('versions' in request.query) headers['x-goog-interop-list-objects-format'] = 'enabled';
   // The SDK names the operation in `x-id`, which Google does not know.
-  const { 'x-id': _, versionId, ...query } = request.query;
-  return { headers, query: versionId === undefined ? query : { ...query, generation: versionId } };
+  const { 'x-id': _, ...query } = request.query;
+  return { headers, query: withGeneration(query) };
 }
 
 export function toS3ResponseHeaders(google: Readonly<Headers>): Headers {
+  const headers = withS3ObjectHeaders(google);
   // A token does not depend on the clock, so the date must not make a denial look like clock skew.
-  const headers: Headers = { ...google };
   delete headers['date'];
-  for (const [name, translated] of Object.entries(RESPONSE_HEADERS)) {
+  const requestId = google['x-guploader-uploadid'];
+  if (requestId !== undefined) headers['x-amz-request-id'] = requestId;
+  return headers;
+}
+
+/** Translates the lock and the expiry date of an object. */
+export function withS3ObjectHeaders(google: Readonly<Headers>): Headers {
+  const headers: Headers = { ...google };
+  for (const [name, translated] of Object.entries(LOCK_HEADERS)) {
     const value = headers[name];
     if (value !== undefined) headers[translated] = value;
   }
   const expiration = headers['x-goog-expiration'];
   if (expiration !== undefined) headers['x-amz-expiration'] = `expiry-date="${expiration}"`;
   return headers;
+}
+
+/** With an HMAC key, only versions need a translation. A request with Amazon's signature must use Amazon's header prefix. */
+export function toHmacRequest({ headers, query }: HttpRequest): Pick<HttpRequest, 'headers' | 'query'> {
+  const format = 'versions' in query ? { 'x-amz-interop-list-objects-format': 'enabled' } : {};
+  return { headers: { ...headers, ...format }, query: withGeneration(query) };
+}
+
+function withGeneration({ versionId, ...query }: HttpRequest['query']): HttpRequest['query'] {
+  return versionId === undefined ? query : { ...query, generation: versionId };
 }

@@ -10,14 +10,16 @@ import { SETTINGS_PERMISSION } from './hints.ts';
 import { expiryOf, oldVersionsRule } from './lifecycle.ts';
 import { fetchDeleteRules, fetchSettings, type GoogleSettings } from './settings.ts';
 
-export function openGoogleProtection(bucket: Bucket): {
+export interface BucketProtection {
   readonly locks: Locks;
   readonly versions: Versions;
   readonly readExpiry: (samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry>;
-} {
+}
+
+/** Needs a token, because only the JSON API shows the retention policy. */
+export function openGoogleProtection(bucket: Bucket): BucketProtection {
   const notes: StoreNote[] = [];
   let settings: Promise<GoogleSettings | 'denied'> | undefined;
-  let rules: Awaited<ReturnType<typeof fetchDeleteRules>> | undefined;
 
   function readSettings(signal: AbortSignal): Promise<GoogleSettings | 'denied'> {
     return (settings ??= fetchSettings(bucket, signal).catch((error: unknown) => {
@@ -26,7 +28,7 @@ export function openGoogleProtection(bucket: Bucket): {
     }));
   }
 
-  const listing = openVersions(bucket);
+  const { versions, readExpiry } = openXmlProtection(bucket);
   return {
     locks: {
       notes,
@@ -39,9 +41,24 @@ export function openGoogleProtection(bucket: Bucket): {
       },
     },
     versions: {
+      ...versions,
+      async isLocked(version, options) {
+        const isRetained = retainedUntil(await readSettings(options.signal), version.modified) !== undefined;
+        return isRetained || versions.isLocked(version, options);
+      },
+    },
+    readExpiry,
+  };
+}
+
+/** Provides what the XML API shows, which an HMAC key can read too. */
+export function openXmlProtection(bucket: Bucket): Omit<BucketProtection, 'locks'> {
+  let rules: Awaited<ReturnType<typeof fetchDeleteRules>> | undefined;
+  const listing = openVersions(bucket);
+  return {
+    versions: {
       list: (prefix, options) => newestFirst(listing.list(prefix, options)),
-      async isLocked({ key, version, modified }, { signal }) {
-        if (retainedUntil(await readSettings(signal), modified) !== undefined) return true;
+      async isLocked({ key, version }, { signal }) {
         const head = await headObject(bucket, key, { signal, version });
         return (head?.lock?.until?.getTime() ?? 0) > Date.now();
       },

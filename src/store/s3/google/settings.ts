@@ -30,9 +30,15 @@ export async function fetchSettings(bucket: Bucket, signal: AbortSignal): Promis
     throw error;
   });
   if (typeof versioning !== 'object' || versioning.Status !== 'Enabled') return { versions: 'not-kept', protection };
+  const versions = await fetchFateOfOldVersions(bucket, signal);
+  return versions === 'denied' ? versions : { versions, protection };
+}
+
+/** Returns what the lifecycle rules of a versioned bucket do with deleted objects. */
+export async function fetchFateOfOldVersions(bucket: Bucket, signal: AbortSignal): Promise<'removed' | 'kept' | 'denied'> {
   const rules = await fetchDeleteRules(bucket, signal);
   if (rules === 'denied') return rules;
-  return { versions: rules.some((rule) => removesOldVersions(rule, bucket.prefix)) ? 'removed' : 'kept', protection };
+  return rules.some((rule) => removesOldVersions(rule, bucket.prefix)) ? 'removed' : 'kept';
 }
 
 export async function fetchDeleteRules(bucket: Bucket, signal: AbortSignal): Promise<readonly DeleteRule[] | 'denied'> {
