@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import { storeWarningsOf } from '../backup/inventory/limits.ts';
+import { AGE_WITHOUT_SCHEDULE_MS } from '../config/load/build-cluster.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { recordBackup, recordFailure } from '../daemon/cluster/job-metrics.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -21,7 +22,7 @@ const MAX_FILE_LENGTH = 1024 * 1024;
 /** Keeps the timestamps of earlier successes, because a failure must not hide the age of the newest backup. */
 export async function writeBackupMetrics(
   path: string,
-  { name: cluster, backup }: Pick<ClusterConfig, 'name' | 'backup'>,
+  { name: cluster, backup }: { readonly name: string; readonly backup: Pick<ClusterConfig['backup'], 'isAgeKnown' | 'maxAgeMs'> },
   result: BackupResult | Error,
   { nowMs, maxAgeMs }: { readonly nowMs: number; readonly maxAgeMs: number | undefined },
 ): Promise<void> {
@@ -56,6 +57,17 @@ export async function writeBackupMetrics(
   } catch (error) {
     throw new WardenError('disk-failed', `cannot write the metrics to ${path}: ${asError(error).message}`);
   }
+}
+
+/**
+ * Counts a failure without a configuration. The file has one cluster, whose series continue.
+ * @param likelyCluster the label for a new file
+ */
+export async function writeEarlyFailureMetrics(path: string, likelyCluster: string, error: Error): Promise<void> {
+  const previous = await readFile(path, 'utf8').catch(() => '');
+  const name = /^etcd_warden_leader\{cluster="([\w-]+)"/m.exec(previous)?.[1] ?? likelyCluster;
+  const backup = { isAgeKnown: false, maxAgeMs: AGE_WITHOUT_SCHEDULE_MS };
+  await writeBackupMetrics(path, { name, backup }, error, { nowMs: Date.now(), maxAgeMs: undefined });
 }
 
 function samplesOf(text: string, wanted: string): { readonly metric: string; readonly store: string; readonly value: number }[] {

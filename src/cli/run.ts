@@ -2,7 +2,7 @@
 import { CommanderError } from 'commander';
 import { trimEnvironment } from '../util/line-breaks.ts';
 import { closest } from '../util/suggestions.ts';
-import { type WardenError, usageError } from '../errors.ts';
+import { asError, type WardenError, usageError } from '../errors.ts';
 import { adviceForCommand, adviceForFlag } from './foreign-syntax.ts';
 import { describeFailure, printFailure } from './output/failure.ts';
 import { terminalOutput } from './output/terminal.ts';
@@ -11,6 +11,9 @@ import { COMMANDS } from './commands.ts';
 import type { AdaptedArgs } from './args.ts';
 import { type CliEnvironment, type Options, requestOf, withoutOwnFlags } from './lifecycle/request.ts';
 import { runCommand } from './lifecycle/run-command.ts';
+
+/** The commands that write a metrics file. */
+const UNATTENDED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'run']);
 
 /** @returns the exit code (docs/errors.md) */
 export async function runCli(
@@ -22,10 +25,15 @@ export async function runCli(
   let json = argv.includes('--json');
   let code = 0;
   let adapted: AdaptedArgs = { args: argv, switched: {} };
+  const onEarlyFailure = async (error: unknown): Promise<void> => {
+    if (!UNATTENDED_COMMANDS.has(firstCommandIn(adapted.args) ?? '')) return;
+    const { recordEarlyFailure, reportFlagsOf } = await import('./early-failure.ts');
+    await recordEarlyFailure(asError(error), reportFlagsOf(argv, env), output);
+  };
   try {
     const run = async (definition: NamedCommand, args: readonly string[], options: Options): Promise<void> => {
       const allOptions = { ...options, ...withoutOwnFlags(definition, adapted.switched) };
-      code = await runCommand({ ...requestOf(definition, args, allOptions, environment), argWarnings: adapted.warnings });
+      code = await runCommand({ ...requestOf(definition, args, allOptions, environment), argWarnings: adapted.warnings }, onEarlyFailure);
     };
     const program = await buildProgram(output, run, argv);
     // Skipped for `--help`, because this import takes as long as everything else together.
@@ -36,9 +44,11 @@ export async function runCli(
   } catch (error) {
     // Commander also throws after it has printed a help text or the version.
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
-    const failure = describeFailure(error instanceof CommanderError ? commandLineError(error, argv, adapted.args) : error);
+    const cause = error instanceof CommanderError ? commandLineError(error, argv, adapted.args) : error;
+    const failure = describeFailure(cause);
     // Without arguments, commander has already printed the help.
     if (json || argv.length > 0) printFailure(failure, output, json);
+    await onEarlyFailure(cause);
     return failure.exitCode;
   }
 }

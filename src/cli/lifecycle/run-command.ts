@@ -13,8 +13,11 @@ import { Reporter } from './reporter.ts';
 import type { CommandRequest } from './request.ts';
 import { stopOnSignals } from './signals.ts';
 
-/** @returns the exit code */
-export async function runCommand(request: CommandRequest): Promise<number> {
+/**
+ * @param onLoggedFailure gets an error of the configuration that is logged instead of thrown
+ * @returns the exit code
+ */
+export async function runCommand(request: CommandRequest, onLoggedFailure: (error: unknown) => Promise<void>): Promise<number> {
   const { definition } = request;
   // This import is lazy, so that `--help` and `--version` do not wait for it.
   const { loadCommandConfig } = await import('./configure.ts');
@@ -22,8 +25,9 @@ export async function runCommand(request: CommandRequest): Promise<number> {
   try {
     config = await loadCommandConfig(request);
   } catch (error) {
-    if (expectsJsonLog(request)) return logInvalidConfig(error);
-    throw error;
+    if (!expectsJsonLog(request)) throw error;
+    await onLoggedFailure(error);
+    return logInvalidConfig(error);
   }
   if (definition.watchedPrefixes !== true) refusePrefix(definition, config.loaded);
 

@@ -14,7 +14,7 @@ import { formatDuration } from '../../util/units.ts';
 /** Allows for the duration of the backup itself. */
 const AGE_MARGIN_MS = 15 * 60_000;
 
-const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
+export const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
 
 /**
  * @param all the stores of the configuration

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
+import type { ClusterConfig } from '../../../config/types.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
 import { clusterText, memberText } from '../../../util/names.ts';
 import { count, plural } from '../../../util/plural.ts';
@@ -69,8 +70,7 @@ export const definition = defineCommand({
     prune === true ? undefined : { flags: [...RETENTION_FLAGS, 'max-removals'], when: 'on old backups without --prune' },
   async run(invocation) {
     const { loaded, context, output } = invocation;
-    const cluster = clusterOf(loaded.config, chosenCluster(loaded));
-    requireStore(cluster);
+    const cluster = await selectCluster(invocation);
     if (invocation.options.prune === true) await confirmPeriods(invocation, cluster.name);
     const { metricsFile } = invocation.options;
     // Metrics, notifications and the heartbeat only report on the backup, so their failure does not fail the backup.
@@ -96,16 +96,17 @@ export const definition = defineCommand({
       const store = loaded.config.stores[name];
       return store?.type === 'local' && !existsSync(store.path);
     });
-    const accepts = invocation.options.acceptCluster === true;
-    const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster) : undefined;
-    const taken = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
+    const fail = async (error: unknown): Promise<never> => {
       const { aborted, reason } = context.signal;
       await reportFailure(asError(aborted ? reason : error));
       if (aborted) throw error;
       await writeMetrics(asError(error));
       await notify(asError(error));
       throw error;
-    });
+    };
+    const accepts = invocation.options.acceptCluster === true;
+    const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster).catch(fail) : undefined;
+    const taken = await takeBackup(cluster.name, invocation).catch(fail);
     const { result, prune, maxAgeMs } = taken;
     await writeMetrics(result, maxAgeMs);
     if (exitCodeOf(result, prune) !== 0) {
@@ -122,6 +123,18 @@ export const definition = defineCommand({
     return backupCommandResult({ ...result, loss }, prune, newStores, invocation);
   },
 });
+
+async function selectCluster({ loaded, options, output }: BackupInvocation): Promise<ClusterConfig> {
+  try {
+    const cluster = clusterOf(loaded.config, chosenCluster(loaded));
+    requireStore(cluster);
+    return cluster;
+  } catch (error) {
+    const { recordEarlyFailure } = await import('../../early-failure.ts');
+    await recordEarlyFailure(asError(error), { ...options, cluster: loaded.selected.cluster }, output);
+    throw error;
+  }
+}
 
 async function takeBackup(cluster: string, invocation: BackupInvocation): Promise<BackupAndPruning> {
   const { options, context } = invocation;

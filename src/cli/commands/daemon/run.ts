@@ -1,6 +1,6 @@
 import { asError, usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
-import { defineCommand } from '../../command.ts';
+import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { RECEIVER_FLAGS, RETENTION_FLAGS, NAMES_CLUSTER } from '../../flags.ts';
 import { ONCE_FLAGS } from '../../once/flags.ts';
 
@@ -63,7 +63,7 @@ export const definition = defineCommand({
   ignoresFlags: (_, { once }) => (once === true ? { flags: SHARED_WITH_DAEMON, when: 'with --once' } : undefined),
   async run(invocation) {
     const { loaded, options, context, json } = invocation;
-    if (options.once === true) return (await import('../../once/once.ts')).runOnceCommand(invocation);
+    if (options.once === true) return runOnce(invocation);
     if (options.metricsFile !== undefined || options.terminationMessage !== undefined)
       throw usageError('--metrics-file and --termination-message need --once', 'the daemon serves its metrics at /metrics');
     const [{ loadConfig }, { runDaemon }, { version }, { sparseRetentionNotesOf }] = await Promise.all([
@@ -96,3 +96,17 @@ export const definition = defineCommand({
     return json ? { json: { outcome: 'stopped' } } : {};
   },
 });
+
+/** A run reports the failures of its parts itself. It throws only if it cannot start, or is stopped. */
+async function runOnce(invocation: Invocation<typeof ONCE_FLAGS>): Promise<CommandResult> {
+  const { options, loaded, context, output } = invocation;
+  const { runOnceCommand } = await import('../../once/once.ts');
+  try {
+    return await runOnceCommand(invocation);
+  } catch (error) {
+    if (context.signal.aborted) throw error;
+    const { recordEarlyFailure } = await import('../../early-failure.ts');
+    await recordEarlyFailure(asError(error), { metricsFile: options.metricsFile, cluster: loaded.selected.cluster }, output);
+    throw error;
+  }
+}
