@@ -29,7 +29,7 @@ export async function startWithDatabase(gib: number): Promise<Cluster> {
   return startOnDataDir(await prepareLargeValues(gib));
 }
 
-async function startOnDataDir(dataDir: string): Promise<Cluster> {
+export async function startOnDataDir(dataDir: string): Promise<Cluster> {
   const cluster = await startCluster({
     minor: '3.6',
     dataDir,
@@ -46,6 +46,7 @@ async function startOnDataDir(dataDir: string): Promise<Cluster> {
 
 const DATABASES = {
   '170MiB': () => prepareTypical('170MiB', 170 * MIB),
+  '800MiB': () => prepareTypical('800MiB', 800 * MIB),
   '2GiB': () => prepareTypical('2GiB', 2 * GIB),
   '8GiB': () => prepareTypical('8GiB', 8 * GIB),
   'large-values': () => prepareLargeValues(2),

@@ -5,6 +5,7 @@ import { startS3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory, bytesUnder, type Database } from './databases.ts';
+import { startFarLink } from './far-link.ts';
 import { type Inputs, prepareInputs } from './inputs.ts';
 import { type Bound, verdict } from './bounds.ts';
 import { measure, MIB, type Run } from './measure.ts';
@@ -17,6 +18,7 @@ const LIMITS = {
   smallToTool: { goal: 1.0, limit: 2.7 },
   rewritingToTool: 1.6,
   fromS3ToChain: { goal: 0.6, limit: 1.0 },
+  fromFarS3ToChain: { goal: 0.7, limit: 1.0 },
   rssMiB: { goal: 200, limit: 240 },
   /** The plan reads a few MiB before the download, whatever the size. */
   readings: 1.1,
@@ -27,7 +29,7 @@ const INITIAL_CLUSTER = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380',
 
 /**
  * Compares the default restore of a compressed backup with `etcdutl snapshot restore` of the uncompressed file. A restore
- * from S3 is compared with download, decompression and etcdutl.
+ * from S3 is compared with download, decompression and etcdutl, both on loopback and over a far link.
  */
 export async function benchRestore(options: ComparisonOptions): Promise<boolean> {
   let withinLimits = true;
@@ -85,34 +87,37 @@ function restore(store: string, dataDir: string, flags: readonly string[], env: 
   });
 }
 
-async function compareFromS3(database: Database, { store }: Inputs, work: string, { rounds }: ComparisonOptions): Promise<boolean> {
+async function compareFromS3(database: Database, { store }: Inputs, work: string, { rounds, other }: ComparisonOptions): Promise<boolean> {
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
   await gateway.createBucket('bench');
   const environment = { ...awsEnvironment(gateway), HOME: work };
-  const aws = ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress'];
-  await measure(program('aws'), [...aws, '--recursive', store, 's3://bench/ours'], environment);
+  const copy = (endpoint: string, ...args: string[]): Promise<Run> =>
+    measure(program('aws'), ['--endpoint-url', endpoint, 's3', 'cp', '--no-progress', ...args], environment);
+  await copy(gateway.endpoint, '--recursive', store, 's3://bench/ours');
   const object = readdirSync(store, { recursive: true, encoding: 'utf8' }).find((name) => name.endsWith('.db.zst'))!;
   const stored = statSync(join(store, object)).size;
   const [file, out] = [join(work, 'fetched.db'), join(work, 'out')];
-  const chain = async (): Promise<Run> =>
-    inSequence([
-      await measure(program('aws'), [...aws, `s3://bench/ours/${object}`, `${file}.zst`], environment),
-      await measure(program('zstd'), ['-d', '-q', '-f', '--rm', `${file}.zst`]),
-      await restoreWithEtcdutl(file, out),
-    ]);
-  const withinLimits = await compare(
-    `restore from S3, ${database}`,
-    { name: 'aws s3 cp, zstd -d, etcdutl', outputs: [out, file], run: chain },
-    [
-      {
-        name: 'restore',
-        outputs: [out, file],
-        run: () => restore('s3://bench/ours', join(out, 'ours'), s3Flags(gateway), awsEnvironment(gateway)),
-        limits: { ratio: LIMITS.fromS3ToChain, rssMiB: LIMITS.rssMiB },
-      },
-    ],
-    rounds,
-  );
+  function candidatesAt(distance: string, endpoint: string, ratio: Bound): [Candidate, ...Candidate[]] {
+    const baseline = `${distance}: aws s3 cp, zstd -d, etcdutl`;
+    const common = { baseline, outputs: [out, file] };
+    const chain = async (): Promise<Run> =>
+      inSequence([
+        await copy(endpoint, `s3://bench/ours/${object}`, `${file}.zst`),
+        await measure(program('zstd'), ['-d', '-q', '-f', '--rm', `${file}.zst`]),
+        await restoreWithEtcdutl(file, out),
+      ]);
+    const ours: Candidate = {
+      ...common,
+      name: `${distance}: restore`,
+      run: () => restore('s3://bench/ours', join(out, 'ours'), s3Flags({ ...gateway, endpoint }), awsEnvironment(gateway)),
+      limits: { ratio, rssMiB: LIMITS.rssMiB },
+    };
+    return [{ ...common, name: baseline, run: chain }, ...besideOther(ours, other)];
+  }
+  using link = await startFarLink(gateway.endpoint);
+  const [first, ...near] = candidatesAt('near', gateway.endpoint, LIMITS.fromS3ToChain);
+  const far = candidatesAt('far', link.endpoint, LIMITS.fromFarS3ToChain);
+  const withinLimits = await compare(`restore from S3, ${database}`, first, [...near, ...far], rounds);
 
   // Restore three members on this host, through a proxy that counts the downloaded bytes.
   await using proxy = await startS3FaultProxy(gateway.endpoint);

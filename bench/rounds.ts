@@ -24,13 +24,15 @@ export interface Candidate {
   readonly outputs?: readonly string[];
   /** `ratio` compares the median with that of the baseline. */
   readonly limits?: { readonly ratio?: Bound; readonly rssMiB?: Bound };
+  /** Names the candidate to which the ratio refers, if that is not the first one. */
+  readonly baseline?: string;
   /** Names the candidate that runs the same command with another executable. */
   readonly reference?: string;
 }
 
 /** @returns whether all limits were met */
-export async function compare(title: string, baseline: Candidate, others: readonly Candidate[], rounds: number): Promise<boolean> {
-  const results = [baseline, ...others].map((candidate) => ({ ...candidate, runs: [] as Run[] }));
+export async function compare(title: string, first: Candidate, others: readonly Candidate[], rounds: number): Promise<boolean> {
+  const results = [first, ...others].map((candidate) => ({ ...candidate, runs: [] as Run[] }));
   for (let round = 1; round <= rounds; round++) {
     for (const { name, run, outputs = [], runs } of results) {
       for (const output of outputs) removeDirectory(output);
@@ -39,13 +41,12 @@ export async function compare(title: string, baseline: Candidate, others: readon
       console.log(`${title}, round ${round} of ${rounds}  ${name}: ${runs.at(-1)!.seconds.toFixed(2)} s`);
     }
   }
-  const baselineSeconds = medianSecondsOf(results[0]!.runs);
   let withinLimits = true;
-  const rows = results.map(({ name, limits, runs }) => {
+  const rows = results.map(({ name, limits, runs, baseline = first.name }) => {
     const { median, min, max } = summarize(runs.map(({ seconds }) => seconds));
     const cpu = summarize(runs.map(({ cpuSeconds }) => cpuSeconds)).median;
     const rss = Math.max(...runs.map(({ peakRssMiB }) => peakRssMiB));
-    const ratio = median / baselineSeconds;
+    const ratio = median / medianSecondsOf(results.find((result) => result.name === baseline)!.runs);
     withinLimits &&= isWithin(ratio, limits?.ratio) && isWithin(rss, limits?.rssMiB);
     return [name, ...[median, min, max, cpu].map((value) => value.toFixed(2)), verdict(ratio, limits?.ratio), verdict(rss, limits?.rssMiB)];
   });
