@@ -1,10 +1,11 @@
 import { stepJson } from '../step.ts';
-import { FINDINGS } from '../telemetry/findings/findings.ts';
+import { findingTextOf } from '../telemetry/findings/findings.ts';
 import type { Finding } from './types.ts';
 
 /** Formats a finding for `doctor --json` and the API, as described in docs/json.md. Unknown values are `null`. */
-export function findingJson({ code, subject, measured, evidence = [], remedy, steps = [] }: Finding): Record<string, unknown> {
-  const { verdict, title, why, act } = FINDINGS[code];
+export function findingJson(finding: Finding): Record<string, unknown> {
+  const { code, subject, measured, evidence = [], remedy, steps = [] } = finding;
+  const { verdict, title, why, act } = findingTextOf(finding);
   return {
     code,
     verdict,

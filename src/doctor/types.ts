@@ -30,6 +30,8 @@ export interface Finding {
   readonly summary?: string;
   /** No member responds, and the network of this host may be the only cause. Not part of the JSON output. */
   readonly isCutOff?: true;
+  /** With `no-quorum`: no member responds, so the quorum is unknown. Not part of the JSON output. */
+  readonly isUnreached?: true;
   /** Further measurements, one sentence each, the most significant first. */
   readonly evidence?: readonly string[];
   /** What to do in this cluster, as one sentence. Defaults to `act` in the FINDINGS table. */
@@ -56,6 +58,8 @@ export interface CheckReport {
   readonly findings: readonly Finding[];
   /** What could not be measured, and why. */
   readonly gaps: readonly string[];
+  /** What an operator should know. Notes change neither the verdict nor the exit code. */
+  readonly notes?: readonly string[];
   /** The codes that the check could neither report nor rule out. Not part of the JSON output. */
   readonly unchecked?: readonly string[];
   /** A plan for all findings together, such as an upgrade. */

@@ -6,6 +6,8 @@ export interface Reason {
   /** A code in docs/findings.md. */
   readonly code: string;
   readonly message: string;
+  /** With `no-quorum`: no member responds, so the quorum is unknown. */
+  readonly unreached?: true;
   /** The next steps ({@link Step}), as in the JSON of `doctor`. Absent if there is nothing to do. */
   readonly steps?: readonly Record<string, unknown>[];
 }

@@ -3,7 +3,7 @@ import { findingJson } from '../../doctor/json.ts';
 import { worst } from '../../doctor/report.ts';
 import type { CheckReport, DoctorRun, Finding, Verdict } from '../../doctor/types.ts';
 import { stepJson } from '../../step.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { nextText, stepsText } from '../output/steps.ts';
 import { type Color, colored, indented, type Text } from '../output/text.ts';
 
@@ -13,12 +13,13 @@ export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: Docto
     cluster,
     time: new Date(atMs).toISOString(),
     verdict: worst(checks.map(({ verdict }) => verdict)),
-    checks: checks.map(({ check, verdict, measured, findings, gaps, steps = [] }) => ({
+    checks: checks.map(({ check, verdict, measured, findings, gaps, notes = [], steps = [] }) => ({
       check,
       verdict,
       measured,
       findings: findings.map(findingJson),
       gaps,
+      notes,
       steps: steps.map(stepJson),
     })),
     steps: next.map(stepJson),
@@ -43,12 +44,13 @@ function couldNotRun({ measured, findings, gaps }: CheckReport): boolean {
 }
 
 function checkText(group: readonly CheckReport[], shown: ReadonlySet<string>): Text {
-  const { verdict, measured, findings, gaps, steps = [] } = group[0]!;
+  const { verdict, measured, findings, gaps, notes = [], steps = [] } = group[0]!;
   const details = [
     ...findings
       .filter(({ role }) => role !== 'symptom')
       .map((finding) => findingText({ ...finding, steps: (finding.steps ?? []).filter(({ title }) => !shown.has(title)) }, measured)),
     ...gaps.filter((gap) => gap !== measured).map((gap) => `not measured: ${gap}`),
+    ...notes.map((note) => `note: ${note}`),
     ...(steps.length === 0 ? [] : ['steps:', stepsText(steps)]),
   ];
   const names = group.map(({ check }) => check).join(', ');
@@ -59,8 +61,9 @@ function checkText(group: readonly CheckReport[], shown: ReadonlySet<string>): T
 }
 
 /** @param headline a cause does not repeat it */
-export function findingText({ code, subject, measured, evidence = [], remedy, steps = [], role }: Finding, headline?: string): Text {
-  const { verdict, title, why, act } = FINDINGS[code];
+export function findingText(finding: Finding, headline?: string): Text {
+  const { subject, measured, evidence = [], remedy, steps = [], role } = finding;
+  const { verdict, title, why, act } = findingTextOf(finding);
   const isRepeated = role === 'cause' && measured === headline;
   return [
     colored(COLORS[verdict], `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`),

@@ -2,7 +2,7 @@
 import type { Fault } from '../../doctor/assessment/faults.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { Step } from '../../step.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { FINDINGS, findingTextOf, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { nextText } from '../output/steps.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
 import { nullable } from '../../util/values.ts';
@@ -21,15 +21,16 @@ export function findingsText(findings: readonly Finding[], faults: readonly Faul
   return [
     labelled(
       'warning',
-      others.map((finding) => `${FINDINGS[finding.code].title}: ${finding.measured}`),
+      others.map((finding) => `${findingTextOf(finding).title}: ${finding.measured}`),
     ),
     nextText(steps),
     reasons.length > 0 && colored('red', `exit code 1: ${[...new Set(reasons)].join('; ')}`),
   ];
 }
 
-function headline({ code, subject }: Finding): string {
-  const { title } = FINDINGS[code];
+function headline(finding: Finding): string {
+  const { subject } = finding;
+  const { title } = findingTextOf(finding);
   return subject === undefined ? title : `${title} (${subject})`;
 }
 

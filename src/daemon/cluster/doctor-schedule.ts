@@ -5,7 +5,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import type { StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
@@ -136,11 +136,11 @@ export class DoctorSchedule {
       list.some((other) => other.code === code && other.subject === subject);
     for (const finding of now.filter((each) => !isIn(before, each))) {
       const { code, subject, measured } = finding;
-      const { verdict, title } = FINDINGS[code];
+      const { verdict, title } = findingTextOf(finding);
       logger[verdict === 'bad' ? 'error' : 'warn']({ code, subject, measured }, `doctor: ${title}`);
     }
-    for (const { code, subject } of before.filter((each) => !isIn(now, each)))
-      logger.info({ code, subject }, `doctor: resolved: ${FINDINGS[code].title}`);
+    for (const finding of before.filter((each) => !isIn(now, each)))
+      logger.info({ code: finding.code, subject: finding.subject }, `doctor: resolved: ${findingTextOf(finding).title}`);
   }
 }
 

@@ -4,6 +4,7 @@ import { isSameAlert, resolvesOtherHost } from '../../notify/firing-alerts.ts';
 import type { Host } from '../../notify/host.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { SentNotice } from './sent-notices.ts';
 
@@ -62,7 +63,7 @@ function decideAbsent(entry: SentNotice, facts: NoticeFacts): Decision {
 
   if (facts.isUnchecked({ ...problem, sentMs: entry.sentMs })) {
     if (receiver !== 'alertmanager') return { entry };
-    const recalled = { ...problem, text: `${where}${titleOf(code)}`, resolved: false };
+    const recalled = { ...problem, text: `${where}${titleOf(entry)}`, resolved: false };
     const alert = firing.find((each) => isSameAlert(each, recalled)) ?? recalled;
     return { notice: { ...alert, isUnchecked: true }, entry: { ...entry, untilMs: expiryOf(facts) } };
   }
@@ -88,7 +89,9 @@ function expiryOf({ nowMs, ttlMs }: NoticeFacts): number {
   return Math.round(nowMs + ttlMs);
 }
 
-function titleOf(code: string): string {
+function titleOf({ code, host }: SentNotice): string {
+  // A lost quorum that was seen is the same on every host.
+  if (code === 'no-quorum' && host !== undefined) return UNREACHED_TEXT.title;
   const texts: Readonly<Record<string, FindingText | undefined>> = FINDINGS;
   return texts[code]?.title ?? code;
 }

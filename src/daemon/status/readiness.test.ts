@@ -6,6 +6,8 @@ import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import { readiness, statusText } from './readiness.ts';
 import type { MaintenanceStatus } from '../cluster/maintenance-schedule.ts';
 import type { ClusterSignals } from '../cluster/observer.ts';
+import { ConnectionError } from '../../etcd/error-causes.ts';
+import { reportWithoutDetails } from '../../http/page/without-details.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const HOUR = 3_600_000;
@@ -15,6 +17,14 @@ const status = (ageMs: number | undefined, part: Partial<ClusterStatus> = {}): C
   clusterStatus(ageMs === undefined ? undefined : NOW - ageMs, part);
 
 const codes = (...given: Parameters<typeof readiness>): string[] => readiness(...given).reasons.map(({ code }) => code);
+
+test('reaching no member keeps the code no-quorum, but no text claims a lost quorum', () => {
+  const failedProbe = { endpoints: ['http://127.0.0.1:2379'], error: new ConnectionError('refused', 'connection refused') };
+  const report = readiness([status(HOUR, { failedProbe })], FINE);
+  const expected = [{ code: 'no-quorum', message: expect.stringMatching(/^cannot reach etcd from here/) as string }];
+  expect(report.reasons).toMatchObject(expected);
+  expect(reportWithoutDetails(report).reasons).toMatchObject(expected);
+});
 
 test('a store whose directory is missing makes the daemon not ready immediately, but an unreachable store does not', () => {
   const store = (code: string) => ({

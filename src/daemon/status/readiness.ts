@@ -61,8 +61,13 @@ export function readiness(clusters: readonly ClusterStatus[], health: DaemonHeal
   };
 }
 
-function reasonOf({ code, measured, steps = [] }: Finding): Reason {
-  return { code, message: measured, ...(steps.length === 0 ? {} : { steps: steps.map(stepJson) }) };
+function reasonOf({ code, measured, isUnreached, steps = [] }: Finding): Reason {
+  return {
+    code,
+    message: measured,
+    ...(isUnreached && { unreached: true }),
+    ...(steps.length === 0 ? {} : { steps: steps.map(stepJson) }),
+  };
 }
 
 /** Returns the problems of the daemon itself. */

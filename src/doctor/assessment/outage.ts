@@ -1,11 +1,12 @@
 /**
- * Builds the finding for a failed probe: `no-quorum` if etcd is down, and `cluster-unreachable` if only etcd-warden is
+ * Builds the finding for a failed probe: `no-quorum` if etcd may be down, and `cluster-unreachable` if only etcd-warden is
  * known to have a problem. With a view, members/presence.ts counts the voters.
  */
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails } from '../../errors.ts';
 import { probeFailureOf } from '../../etcd/error-causes.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
+import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import type { MonitoringFacts } from './facts.ts';
@@ -26,8 +27,14 @@ export function mayBeDown({ code, isCutOff }: Finding): boolean {
 /** etcd 3.5.28 and later report nothing without authentication, and etcd checks passwords only with quorum. */
 export function outageSummary(error: Error): string {
   if (probeFailureOf(error) === 'rejected') return 'no member can be queried';
+  if (!showsLostQuorum(error)) return UNREACHED_TEXT.title;
   const needsLogin = errorDetails(error).code === 'login-needs-quorum';
-  return needsLogin ? 'etcd cannot authenticate users, because the cluster has no quorum' : 'no member responds';
+  return needsLogin ? 'etcd cannot authenticate users, because the cluster has no quorum' : 'the cluster has no quorum';
+}
+
+function showsLostQuorum(error: Error): boolean {
+  const { code } = errorDetails(error);
+  return code === 'login-needs-quorum' || code === 'no-quorum';
 }
 
 export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
@@ -62,11 +69,11 @@ function cutOffFinding(error: Error): Finding {
 
 /** With a single endpoint, it is unknown whether other members are healthy. */
 function downFinding(endpoints: readonly string[], error: Error): Finding {
-  const finding = noQuorum(outageSummary(error), error.message);
+  const finding: Finding = { ...noQuorum(outageSummary(error), error.message), ...(!showsLostQuorum(error) && { isUnreached: true }) };
   if (endpoints.length > 1) return finding;
   return {
     ...finding,
-    measured: `${finding.measured}; only ${endpoints[0] ?? ''} was queried, so other members may be healthy`,
+    measured: `${finding.measured}; only ${endpoints[0] ?? ''} is configured, so other members may be healthy`,
     ...remedyWithNote(
       'List all members with `--endpoints` or in the configuration, and retry.',
       'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/recovery.md.',

@@ -1,6 +1,6 @@
 /** Renders clusters as table rows, for a page with hundreds of clusters. */
 import { formatBytes } from '../../util/units.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { html, type Html, name, tableContent } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster } from './model.ts';
@@ -30,7 +30,7 @@ function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
   return html`<tr id="${id}">
     <th scope="row">
       ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[verdict]}</span
-      >${worst !== undefined && html`<small class="problem">${FINDINGS[worst.code].title}</small>`}
+      >${worst !== undefined && html`<small class="problem">${findingTextOf(worst).title}</small>`}
     </th>
     <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>
     <td>${maxAgeMs === undefined ? '–' : formatSpan(maxAgeMs)}</td>

@@ -1,5 +1,5 @@
 import type { Finding } from '../../doctor/types.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { html, prose, type Html } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import { stepList } from './steps.ts';
@@ -13,8 +13,9 @@ export function findingList(findings: readonly Finding[], level: 3 | 4): Html | 
   </ul>`;
 }
 
-function findingItem({ code, subject, measured, evidence = [], remedy, steps = [] }: Finding, level: 3 | 4): Html {
-  const { verdict, title, why, act } = FINDINGS[code];
+function findingItem(finding: Finding, level: 3 | 4): Html {
+  const { subject, measured, evidence = [], remedy, steps = [] } = finding;
+  const { verdict, title, why, act } = findingTextOf(finding);
   const heading = html`${capitalize(title)}<span class="hidden"> (${VERDICT_LABELS[verdict]})</span>`;
   return html`<li class="${verdict}">
     ${icon(verdict)}

@@ -3,7 +3,7 @@ import { endsProtection } from '../../doctor/assessment/assess.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
 import { listText, plural } from '../../util/plural.ts';
 import type { PageCluster, PageModel } from './model.ts';
 import { capitalize } from './text.ts';
@@ -28,7 +28,7 @@ export function protectionOf({ backups, findings, verdict, listing, backupsOff }
 
 export function summarize({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
   const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
-  if (broken !== undefined) return { verdict: 'bad', headline: capitalize(FINDINGS[broken.code].title), detail: FINDINGS[broken.code].why };
+  if (broken !== undefined) return { verdict: 'bad', headline: capitalize(findingTextOf(broken).title), detail: findingTextOf(broken).why };
   if (clusters.length === 0) {
     if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', detail: undefined };
     return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
@@ -71,7 +71,7 @@ function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
   const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (unhealthy.length > 1 || first === undefined || worst === undefined)
     return `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`;
-  return `${first.name}: ${FINDINGS[worst.code].title}`;
+  return `${first.name}: ${findingTextOf(worst).title}`;
 }
 
 /** Returns the subject and verb of the headline. */
@@ -86,9 +86,9 @@ function reasonOf(exposed: readonly PageCluster[]): string {
   if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
   const { findings } = exposed[0]!;
   const finding = findings.find(({ code }) => code in BACKUP_FINDINGS);
-  const symptom = finding === undefined ? 'it has no recent backup' : FINDINGS[finding.code].title;
+  const symptom = finding === undefined ? 'it has no recent backup' : findingTextOf(finding).title;
   const outage = findings.find(isOutage);
-  return `${capitalize(outage === undefined ? symptom : `${FINDINGS[outage.code].title}, and ${symptom}`)}.`;
+  return `${capitalize(outage === undefined ? symptom : `${findingTextOf(outage).title}, and ${symptom}`)}.`;
 }
 
 function namesOf(clusters: readonly PageCluster[]): string {

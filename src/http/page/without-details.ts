@@ -1,4 +1,5 @@
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport, Reason } from '../types.ts';
 import type { PageCluster, PageModel } from './model.ts';
@@ -25,8 +26,9 @@ export function reportWithoutDetails({ ready, reasons, warnings, clusters }: Rea
   return { ready, reasons: reasons.map(publicReason), ...(warnings && { warnings: warnings.map(publicReason) }), clusters };
 }
 
-function publicReason({ cluster, code }: Reason): Reason {
-  return { ...(cluster === undefined ? {} : { cluster }), code, message: fixedText(code) };
+function publicReason({ cluster, code, unreached }: Reason): Reason {
+  const text = unreached === true ? { message: UNREACHED_TEXT.title, unreached } : { message: fixedText(code) };
+  return { ...(cluster === undefined ? {} : { cluster }), code, ...text };
 }
 
 function fixedText(code: string): string {
@@ -106,6 +108,6 @@ function publicCluster({
 
 /** Without their subjects, several findings can be identical. */
 function publicFindings(findings: readonly Finding[]): Finding[] {
-  const codes = new Set(findings.map(({ code }) => code).filter((code) => code in FINDINGS));
-  return [...codes].map((code) => ({ code, measured: '' }));
+  const byCode = new Map(findings.filter(({ code }) => code in FINDINGS).map((finding) => [finding.code, finding]));
+  return [...byCode.values()].map(({ code, isUnreached }) => ({ code, measured: '', ...(isUnreached && { isUnreached }) }));
 }

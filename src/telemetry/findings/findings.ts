@@ -5,7 +5,7 @@ import { DAEMON_FINDINGS } from './daemon.ts';
 import { HOST_FINDINGS } from './host.ts';
 import { LEADERSHIP_FINDINGS } from './leadership.ts';
 import { LOG_FINDINGS } from './log.ts';
-import { MEMBER_FINDINGS } from './members.ts';
+import { MEMBER_FINDINGS, UNREACHED_TEXT } from './members.ts';
 import { QUOTA_FINDINGS } from './quota.ts';
 import { RECOVERY_FINDINGS } from './recovery.ts';
 import type { FindingText } from './types.ts';
@@ -27,6 +27,11 @@ const TABLE = {
 export type FindingCode = keyof typeof TABLE;
 
 export const FINDINGS: Readonly<Record<FindingCode, FindingText>> = TABLE;
+
+/** Returns the text for one finding, which claims a lost quorum only if that was seen. */
+export function findingTextOf({ code, isUnreached }: { readonly code: FindingCode; readonly isUnreached?: true }): FindingText {
+  return isUnreached === true ? { ...FINDINGS[code], ...UNREACHED_TEXT } : FINDINGS[code];
+}
 
 type Topic = Readonly<Partial<Record<FindingCode, FindingText>>>;
 

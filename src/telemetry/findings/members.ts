@@ -1,6 +1,12 @@
 import { actWithNote } from './remedy.ts';
 import type { FindingText } from './types.ts';
 
+/** The text of `no-quorum` if no member responds. The code stays, because alerts match on it. */
+export const UNREACHED_TEXT = {
+  title: 'cannot reach etcd from here',
+  why: 'Backups and maintenance from this host have stopped. etcd may be down, or only the members at these endpoints.',
+} satisfies Partial<FindingText>;
+
 export const MEMBER_FINDINGS = {
   'no-quorum': {
     verdict: 'bad',

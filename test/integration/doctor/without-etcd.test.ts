@@ -48,7 +48,7 @@ describe.runIf(canMount)('on a k3s server with SQLite', () => {
   });
 
   test('the outage of another etcd on that host, which has backups, is still an outage', () => {
-    expect(read('outage')).toContain('the cluster has no quorum');
+    expect(read('outage')).toContain('cannot reach etcd from here');
     expect(read('outage')).toContain('etcd-warden recover');
   });
 });
