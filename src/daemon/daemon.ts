@@ -22,7 +22,7 @@ import { systemClock, type Clock } from './clock.ts';
 import type { ClusterStatus } from './cluster/controller.ts';
 import { Advisor } from './status/advisor.ts';
 import { createElectionCounter, type ElectionCounter } from './raft-election-counter.ts';
-import { conditionsOf } from './status/notification-conditions.ts';
+import { conditionsOf, isCheckedByStandby } from './status/notification-conditions.ts';
 import type { DiskMonitor, ProbeDisk } from './jobs/disk-monitor.ts';
 import { FindingMetrics } from './status/finding-metrics.ts';
 import { uncheckedIn } from './status/unchecked.ts';
@@ -177,7 +177,7 @@ class Daemon {
     this.#discovery = new ClusterDiscovery({ ...this.#ports, queue: this.#queue, logger, metrics, wake: () => this.#scheduler.wake() });
     this.#listeners = new Listeners({ probes: this.#probeSource(), api: this.#apiSource() }, logger);
     this.#advisor = new Advisor(logger, signal);
-    this.#notifications = new Notifier(config.notify, { ...this.#ports, logger, metrics, signal });
+    this.#notifications = new Notifier(config.notify, { ...this.#ports, logger, metrics, signal, sender: this.#host.label });
   }
 
   async run(): Promise<void> {
@@ -233,7 +233,7 @@ class Daemon {
     const { isFirstScanPending } = this.#discovery;
     const found = byKey(conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending }));
     const conditions = withHost([...found.values()], this.#host, this.#config);
-    this.#notifications.update({ conditions, roles, isUnchecked: this.#uncheckedIn(statuses) });
+    this.#notifications.update({ conditions, roles, isCheckedByStandby, isUnchecked: this.#uncheckedIn(statuses) });
   }
 
   /** Runs for each scrape, so that the alerts match /readyz even while the scheduler is stuck. */

@@ -28,7 +28,7 @@ export async function fetchFiringAlerts({ url }: Receiver, signal: AbortSignal):
 function noticeOf(alert: unknown): Notice | undefined {
   if (!isRecord(alert) || !isRecord(alert['labels']) || !isRecord(alert['annotations'])) return undefined;
   const { alertname, severity, cluster, ...otherLabels } = alert['labels'];
-  const { summary, next, host } = alert['annotations'];
+  const { summary, next, host, sender } = alert['annotations'];
   const sinceMs = Date.parse(String(alert['startsAt']));
   const isFromRule = (alert['generatorURL'] ?? '') !== '' || Object.keys(otherLabels).length > 0;
   if (isFromRule || typeof alertname !== 'string' || !alertname.startsWith(ALERT_NAME_PREFIX)) return undefined;
@@ -41,6 +41,7 @@ function noticeOf(alert: unknown): Notice | undefined {
     text: summary,
     steps: typeof next === 'string' ? [{ title: next, commands: [] }] : [],
     host: typeof host === 'string' ? host : undefined,
+    sender: typeof sender === 'string' ? sender : undefined,
     sinceMs,
     resolved: false,
   };
@@ -55,4 +56,9 @@ export function isSameAlert(a: Condition, b: Condition): boolean {
 export function resolvesOtherHost(notice: Notice, firing: readonly Notice[]): boolean {
   if (!notice.resolved || notice.host === undefined) return false;
   return firing.some((alert) => isSameAlert(alert, notice) && alert.host !== undefined && alert.host !== notice.host);
+}
+
+/** @param firing undefined if Alertmanager does not list its alerts */
+export function mayBeSentByOther(notice: Notice, sender: string, firing: readonly Notice[] | undefined): boolean {
+  return firing === undefined || firing.some((alert) => isSameAlert(alert, notice) && alert.sender !== sender);
 }

@@ -38,7 +38,7 @@ export function withHost(conditions: readonly Condition[], host: Host, config: P
   return conditions.map((condition) => {
     const { cluster, code, text } = condition;
     const isOfDirectory = code in BACKUP_FINDINGS && hasDirectoryStore(cluster, config);
-    const isLocal = HOST_CODES.has(code) || (isOfDirectory && DIRECTORY_CODES.has(code));
+    const isLocal = condition.isLocal === true || HOST_CODES.has(code) || (isOfDirectory && DIRECTORY_CODES.has(code));
     const canDiffer = isLocal || isOfDirectory || cluster === undefined || code in CERTIFICATE_FINDINGS;
     if (!canDiffer) return condition;
     return { ...condition, text: `on ${host.label}: ${text}`, ...(host.isStable && { host: host.label }), ...(isLocal && { isLocal }) };

@@ -42,6 +42,7 @@ function notifier(notify = config('webhook')) {
     logger,
     metrics: createMetrics(),
     signal: stop.signal,
+    sender: 'host a',
     fetchFiringAlerts: () => Promise.resolve(firing),
     send: async ({ kind }, notices) => {
       if (broken.has(kind)) throw new Error('500');
@@ -62,7 +63,12 @@ function notifier(notify = config('webhook')) {
       const roles = new Map(['prod', ...conditions.flatMap(({ cluster }) => cluster ?? [])].map((cluster) => [cluster, role]));
       for (const end = nowMs + ms; nowMs < end;) {
         nowMs += MINUTE / 2;
-        subject.update({ conditions, roles, isUnchecked: ({ code }) => unchecked.includes(code) });
+        subject.update({
+          conditions,
+          roles,
+          isCheckedByStandby: (code) => code === 'no-quorum',
+          isUnchecked: ({ code }) => unchecked.includes(code),
+        });
         await settle();
       }
       return sent.splice(0);
@@ -105,6 +111,34 @@ describe('Alertmanager', () => {
     await pass(2 * MINUTE, [local]);
     expect(await pass(10 * MINUTE, [local], { role: 'standby' })).toEqual([alert, alert]);
     expect(await pass(2 * MINUTE, [], { role: 'standby' })).toEqual(['alertmanager: resolved prod backup-failed']);
+  });
+
+  test('gets a resolution again for five minutes', async () => {
+    const { pass } = notifier(config('alertmanager'));
+    await pass(2 * MINUTE, [failed()]);
+    expect(await pass(HOUR, [])).toEqual(Array.from({ length: 6 }, () => 'alertmanager: resolved prod backup-failed'));
+  });
+
+  test('gets no resolution again once the problem is back, here or on another host', async () => {
+    const { pass, firing } = notifier(config('alertmanager'));
+    await pass(2 * MINUTE, [failed()]);
+    await pass(2 * MINUTE, []);
+    expect(await pass(4 * MINUTE, [failed()])).toEqual([alert]);
+    await pass(2 * MINUTE, []);
+    firing.push({ ...failed(), sender: 'host b', sinceMs: 0, resolved: false });
+    expect(await pass(HOUR, [])).toEqual([]);
+  });
+
+  test.each([
+    ['host a', ['alertmanager: resolved prod no-quorum']],
+    ['host b', []],
+    [undefined, []],
+  ])('is told by a standby to resolve an alert only if that standby sent it last: %s', async (sender, expected) => {
+    const { pass, firing } = notifier(config('alertmanager'));
+    const outage = failed({ code: 'no-quorum' });
+    await pass(2 * MINUTE, [outage]);
+    firing.push({ ...outage, sender, sinceMs: 0, resolved: false });
+    expect(await pass(2 * MINUTE, [], { role: 'standby' })).toEqual(expected);
   });
 
   test('is not told to resolve an alert that another host sent last', async () => {
@@ -161,12 +195,21 @@ describe('the notifier', () => {
     expect(await pass(HOUR, [failed({ code: 'too-old' })])).toContain('webhook: prod too-old');
   });
 
-  test('sends nothing on a standby, and does not report problems as resolved when another daemon takes over', async () => {
+  test('sends nothing on a standby, and does not resolve what only the active daemon can check', async () => {
     const { pass } = notifier();
     expect(await pass(HOUR, [failed()], { role: 'standby' })).toEqual([]);
     await pass(HOUR, [failed()]);
     expect(await pass(HOUR, [], { role: 'standby' })).toEqual([]);
     expect(await pass(HOUR, [])).toEqual([]);
+  });
+
+  test('resolves its own notification as a standby, once it has checked the problem again', async () => {
+    const { pass } = notifier();
+    const outage = failed({ code: 'no-quorum' });
+    await pass(2 * MINUTE, [outage]);
+    expect(await pass(25 * HOUR, [outage], { role: 'standby' })).toEqual([]);
+    expect(await pass(HOUR, [], { role: 'standby', unchecked: ['no-quorum'] })).toEqual([]);
+    expect(await pass(HOUR, [], { role: 'standby' })).toEqual(['webhook: resolved prod no-quorum']);
   });
 
   test('repeats no notification after a reload', async () => {

@@ -11,7 +11,7 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import { backoffMs } from '../util/backoff.ts';
 import { orUndefined } from '../util/fallback.ts';
-import { type fetchFiringAlerts, resolvesOtherHost } from './firing-alerts.ts';
+import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './firing-alerts.ts';
 import { ALERT_TTL_MS } from './payloads.ts';
 import { retryAfterOf, TransientFailure } from './retry.ts';
 import type { send } from './send.ts';
@@ -23,6 +23,8 @@ export interface NotifierPorts {
   readonly metrics: Metrics;
   readonly send: typeof send;
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
+  /** The label of this host. */
+  readonly sender: string;
   /** Aborted when the daemon stops. */
   readonly signal: AbortSignal;
 }
@@ -31,7 +33,9 @@ export interface NotifierPorts {
 export interface Situation {
   readonly conditions: readonly Condition[];
   readonly isUnchecked: IsUnchecked;
-  /** The role of this daemon, by cluster. The problems of a cluster that passes to another daemon are dropped, not resolved. */
+  /** Other problems are dropped, not resolved, when their cluster passes to another daemon. */
+  readonly isCheckedByStandby: (code: string) => boolean;
+  /** The role of this daemon, by cluster. */
   readonly roles: ReadonlyMap<string, 'active' | 'standby'>;
 }
 
@@ -42,6 +46,9 @@ const MAX_RETRY_MS = 60 * 60_000;
 /** With a longer backoff, alerts would expire although Alertmanager is reachable again. */
 const MAX_ALERT_RETRY_MS = 60_000;
 const ALERT_INTERVAL_MS = ALERT_TTL_MS / 3;
+/** Alertmanager keeps no alerts across a restart, so it expects each resolution again for five minutes. */
+const RESOLUTION_REPEAT_MS = 5 * 60_000;
+const RESOLUTION_INTERVAL_MS = 60_000;
 /** Problems that often clear automatically must last this many times longer before they are reported. */
 const TRANSIENT_DELAY_FACTOR = 60;
 
@@ -63,6 +70,8 @@ interface ReceiverState {
   secret: string | undefined;
   /** When each problem was last sent to this receiver. */
   readonly sent: Map<string, number>;
+  /** For Alertmanager: the recent resolutions, with when each was first and last sent. */
+  readonly resolutions: Map<string, { readonly notice: Notice; readonly firstMs: number; readonly lastMs: number }>;
   notBeforeMs: number;
   failures: number;
   busy: boolean;
@@ -73,7 +82,7 @@ export class Notifier {
   #problems = new Map<string, Problem>();
   #receivers = new Map<string, ReceiverState>();
   #config: Config['notify'];
-  #situation: Situation = { conditions: [], isUnchecked: () => false, roles: new Map() };
+  #situation: Situation = { conditions: [], isUnchecked: () => false, isCheckedByStandby: () => false, roles: new Map() };
   /** When the daemon next looks for alerts that it has to take over, on the monotonic clock. */
   #takeOverMs = -Infinity;
 
@@ -99,7 +108,7 @@ export class Notifier {
       const state =
         known !== undefined && known.address === address
           ? known
-          : { receiver, address, secret, sent: new Map(), notBeforeMs: -Infinity, failures: 0, busy: false };
+          : { receiver, address, secret, sent: new Map(), resolutions: new Map(), notBeforeMs: -Infinity, failures: 0, busy: false };
       if (state.secret !== secret) Object.assign(state, { secret, notBeforeMs: -Infinity, failures: 0 });
       state.receiver = receiver;
       this.#receivers.set(receiver.kind, state);
@@ -131,18 +140,20 @@ export class Notifier {
     return cluster === undefined || this.#situation.roles.get(cluster) === 'active';
   }
 
-  /** A standby starts no notification, but follows up on those that the active daemon cannot check. */
+  /** A standby starts no notification, but follows its own until they are resolved, if it can check them. */
   #isOurs(condition: Condition): boolean {
     if (this.#isActiveFor(condition.cluster)) return true;
     const isStandby = this.#situation.roles.has(condition.cluster ?? '');
-    return isStandby && condition.isLocal === true && this.#problems.get(keyOf(condition))?.isAnnounced === true;
+    const canCheck = condition.isLocal === true || this.#situation.isCheckedByStandby(condition.code);
+    return isStandby && canCheck && this.#problems.get(keyOf(condition))?.isAnnounced === true;
   }
 
   #noteAbsence(key: string, problem: Problem, atMs: number): void {
     const receivers = [...this.#receivers.values()];
     const isOurs = this.#isOurs(problem.condition);
     // A problem that was checked and found gone stays gone.
-    problem.isUnchecked = isOurs && problem.endedMs === undefined && this.#situation.isUnchecked(problem.condition);
+    problem.isUnchecked =
+      isOurs && problem.endedMs === undefined && this.#situation.isUnchecked({ ...problem.condition, sinceMs: problem.sinceMs });
     if (!problem.isUnchecked) problem.endedMs ??= atMs;
     if (!isOurs) for (const { sent } of receivers) sent.delete(key);
     const isOpen = problem.isUnchecked ? problem.isAnnounced : receivers.some(({ sent }) => sent.has(key));
@@ -154,6 +165,8 @@ export class Notifier {
     const isAlertmanager = receiver.kind === 'alertmanager';
     const sentMs = sent.get(keyOf(condition));
     if (endedMs !== undefined) return sentMs !== undefined && atMs - endedMs >= afterMs;
+    const isLeftToActiveDaemon = !this.#isActiveFor(condition.cluster) && condition.isLocal !== true;
+    if (isLeftToActiveDaemon) return false;
     if (isUnchecked && !isAlertmanager) return false;
     if (sentMs !== undefined) return atMs - sentMs >= (isAlertmanager ? ALERT_INTERVAL_MS : repeatMs);
     if (isAnnounced || condition.urgent === true) return true;
@@ -170,6 +183,15 @@ export class Notifier {
     }));
   }
 
+  #repeatedResolutions({ resolutions }: ReceiverState, atMs: number): Notice[] {
+    for (const [key, { firstMs }] of resolutions) {
+      const problem = this.#problems.get(key);
+      const hasReturned = problem !== undefined && problem.endedMs === undefined;
+      if (hasReturned || atMs - firstMs > RESOLUTION_REPEAT_MS) resolutions.delete(key);
+    }
+    return [...resolutions.values()].filter(({ lastMs }) => atMs - lastMs >= RESOLUTION_INTERVAL_MS).map(({ notice }) => notice);
+  }
+
   /**
    * Returns the alerts of an earlier process or another daemon that must keep firing: those that this daemon cannot
    * check yet, and those that it has found too, but would delay. All others expire.
@@ -184,30 +206,30 @@ export class Notifier {
   }
 
   /** Never rejects. Without the list, the daemon still resends its own alerts, and asks again soon. */
-  async #fetchFiring(receiver: Receiver): Promise<readonly Notice[]> {
+  async #fetchFiring(receiver: Receiver): Promise<readonly Notice[] | undefined> {
     const { clock, logger, signal, fetchFiringAlerts: fetchAlerts } = this.#ports;
     return fetchAlerts(receiver, signal).catch((error: unknown) => {
       if (error instanceof TransientFailure) this.#takeOverMs = clock.monotonicMs() + MAX_ALERT_RETRY_MS;
       logger.debug({ error: asError(error) }, 'cannot read the alerts that fire in Alertmanager');
-      return [];
+      return undefined;
     });
   }
 
   async #notify(state: ReceiverState, atMs: number): Promise<void> {
     const { clock, metrics, send: deliver, signal } = this.#ports;
-    const { receiver, sent } = state;
+    const { receiver } = state;
     if (signal.aborted) return;
     state.busy = true;
     try {
-      const due = this.#dueNotices(state, atMs);
-      const notices = receiver.kind === 'alertmanager' ? await this.#withFiringAlerts(receiver, due, atMs) : due;
+      const due = [...this.#dueNotices(state, atMs), ...this.#repeatedResolutions(state, atMs)];
+      const notices = receiver.kind === 'alertmanager' ? await this.#alertsToSend(state, due, atMs) : due;
       if (notices.length > 0) {
         await deliver(receiver, notices, clock.now(), signal);
         state.failures = 0;
         state.notBeforeMs = clock.monotonicMs() + MIN_SEND_INTERVAL_MS;
         metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'ok' });
       }
-      for (const notice of due) this.#noteDelivery(notice, sent, atMs);
+      for (const notice of due) this.#noteDelivery(notice, state, atMs);
     } catch (error) {
       if (!signal.aborted) this.#backOff(state, asError(error));
     } finally {
@@ -215,21 +237,33 @@ export class Notifier {
     }
   }
 
-  async #withFiringAlerts(receiver: Receiver, due: readonly Notice[], atMs: number): Promise<readonly Notice[]> {
-    const isTakeOverDue = atMs >= this.#takeOverMs;
-    const resolvesHost = due.some(({ resolved, host }) => resolved && host !== undefined);
-    if (!isTakeOverDue && !resolvesHost) return due;
-    this.#takeOverMs = atMs + ALERT_INTERVAL_MS;
-    const firing = await this.#fetchFiring(receiver);
-    const dueKeys = new Set(due.map(keyOf));
-    const takenOver = this.#takenOver(firing.filter((alert) => !dueKeys.has(keyOf(alert))));
-    return [...due.filter((notice) => !resolvesOtherHost(notice, firing)), ...takenOver];
+  async #alertsToSend(state: ReceiverState, due: readonly Notice[], atMs: number): Promise<readonly Notice[]> {
+    const alerts = await this.#withFiringAlerts(state, due, atMs);
+    return alerts.map((alert) => ({ ...alert, sender: this.#ports.sender }));
   }
 
-  #noteDelivery(notice: Notice, sent: ReceiverState['sent'], atMs: number): void {
+  async #withFiringAlerts(state: ReceiverState, due: readonly Notice[], atMs: number): Promise<readonly Notice[]> {
+    const isTakeOverDue = atMs >= this.#takeOverMs;
+    if (!isTakeOverDue && !due.some(({ resolved }) => resolved)) return due;
+    this.#takeOverMs = atMs + ALERT_INTERVAL_MS;
+    const firing = await this.#fetchFiring(state.receiver);
+    const dueKeys = new Set(due.map(keyOf));
+    const takenOver = this.#takenOver(firing?.filter((alert) => !dueKeys.has(keyOf(alert))) ?? []);
+    return [...due.filter((notice) => !notice.resolved || this.#mayResolve(notice, state, firing)), ...takenOver];
+  }
+
+  /** Only the first resolution by the active daemon speaks for the whole cluster. */
+  #mayResolve(notice: Notice, { resolutions }: ReceiverState, firing: readonly Notice[] | undefined): boolean {
+    if (resolvesOtherHost(notice, firing ?? [])) return false;
+    const speaksForCluster = this.#isActiveFor(notice.cluster) && !resolutions.has(keyOf(notice));
+    return speaksForCluster || !mayBeSentByOther(notice, this.#ports.sender, firing);
+  }
+
+  #noteDelivery(notice: Notice, { receiver, sent, resolutions }: ReceiverState, atMs: number): void {
     const key = keyOf(notice);
     if (notice.resolved) {
       sent.delete(key);
+      if (receiver.kind === 'alertmanager') resolutions.set(key, { notice, firstMs: resolutions.get(key)?.firstMs ?? atMs, lastMs: atMs });
       return;
     }
     sent.set(key, atMs);

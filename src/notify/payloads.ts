@@ -12,6 +12,9 @@ const MAX_TEXT_BYTES = 2_000;
 /** Alertmanager resolves an alert that is not resent within this time. */
 export const ALERT_TTL_MS = 15 * 60_000;
 
+/** Alertmanager ignores a resolution whose end is in its own future, so the end allows for a clock that is this far ahead. */
+const CLOCK_SKEW_MS = 60_000;
+
 export const ALERT_NAME_PREFIX = 'EtcdWarden';
 
 type Escape = Readonly<Record<string, string>>;
@@ -135,8 +138,9 @@ function fields({ cluster, code, severity, text, resolved, sinceMs, steps = [] }
 }
 
 function alert(notice: Notice, nowMs: number): Record<string, unknown> {
-  const { cluster, code, severity, text, host, resolved, sinceMs, isUnchecked, ttlMs = ALERT_TTL_MS } = notice;
+  const { cluster, code, severity, text, host, sender, resolved, sinceMs, isUnchecked, ttlMs = ALERT_TTL_MS } = notice;
   const next = nextOf(notice);
+  const endsMs = resolved ? nowMs - CLOCK_SKEW_MS : nowMs + ttlMs;
   const name = code.replaceAll(/(?:^|-)(\w)/g, (_all, letter: string) => letter.toUpperCase());
   return {
     labels: { alertname: `${ALERT_NAME_PREFIX}${name}`, severity, ...(cluster === undefined ? {} : { cluster }) },
@@ -144,10 +148,12 @@ function alert(notice: Notice, nowMs: number): Record<string, unknown> {
       summary: oneLine(text),
       ...(next !== undefined && { next: oneLine(next) }),
       ...(host !== undefined && { host }),
+      ...(sender !== undefined && { sender }),
       ...(isUnchecked === true && { note: 'this cannot be checked now; the summary is the last known state' }),
     },
-    startsAt: new Date(sinceMs).toISOString(),
-    endsAt: new Date(resolved ? nowMs : nowMs + ttlMs).toISOString(),
+    // Alertmanager rejects an alert that ends before it starts.
+    startsAt: new Date(Math.min(sinceMs, endsMs)).toISOString(),
+    endsAt: new Date(endsMs).toISOString(),
   };
 }
 

@@ -24,7 +24,7 @@ export interface Condition {
 
 /** A problem that was found earlier, and is absent now. */
 export interface AbsentProblem extends Pick<Condition, 'cluster' | 'code' | 'severity' | 'subjects'> {
-  /** When it began. Set for an alert of an earlier process. */
+  /** When it began, if that is known. */
   readonly sinceMs?: number;
   /** When a run last found and sent it. Set only if it is in the record of these runs. */
   readonly sentMs?: number;
@@ -38,6 +38,8 @@ export interface Notice extends Condition {
   readonly sinceMs: number;
   /** The notice repeats what was last known, so that Alertmanager does not resolve the alert. */
   readonly isUnchecked?: boolean;
+  /** The host of the daemon that sends the alert to Alertmanager. */
+  readonly sender?: string | undefined;
   /** How long Alertmanager keeps the alert firing unless it is sent again. The default suits the daemon. */
   readonly ttlMs?: number;
 }

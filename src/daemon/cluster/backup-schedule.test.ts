@@ -230,6 +230,20 @@ describe('the backup schedule', () => {
     expect(await metric('etcd_warden_leader')).toBe(1);
   });
 
+  test('as a standby, reports its failed backup until the active daemon has taken one', async () => {
+    let newestMs = START;
+    const { clock, runner, lead } = await run({
+      answer: ({ kind }) => (kind === 'backup' ? fail('unreachable') : kind === 'survey' ? inventoryResult(newestMs) : undefined),
+    });
+    await clock.advance(MINUTE);
+    lead({ role: 'standby', leader: 'other host' });
+    await clock.advance(HOUR);
+    expect(runner.status().lastError).toMatchObject({ code: 'unreachable' });
+    newestMs = clock.now();
+    await clock.advance(HOUR);
+    expect(runner.status()).toMatchObject({ lastError: undefined, consecutiveFailures: 0 });
+  });
+
   test('takes the next slot after an election, even if a copy takes hours', async () => {
     const missing = { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] };
     const { clock, jobs, lead } = await run({

@@ -127,6 +127,7 @@ export class BackupSchedule {
   /** Starts a backup if a slot is due. @returns when to call this again */
   tick(nowMs: number): number {
     const { postBackupTasks, leadership, random, stopping } = this.#context;
+    if (!isActive(leadership())) this.#forgetSupersededFailure(nowMs);
     if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
     const { schedule, catchUpMs } = this.#config.backup;
     const before = this.#state;
@@ -298,6 +299,18 @@ export class BackupSchedule {
     });
     this.#active = { job, error };
     return this.#active;
+  }
+
+  /** A standby makes no further attempt, so a later backup of the active daemon ends its failure. */
+  #forgetSupersededFailure(nowMs: number): void {
+    const { postBackupTasks, metrics } = this.#context;
+    const newestMs = postBackupTasks.stored.newestComplete?.timeMs;
+    if (this.#lastError === undefined || newestMs === undefined) return;
+    const isBackedUpSince = newestMs > this.#lastError.atMs && newestMs <= nowMs;
+    if (!isBackedUpSince) return;
+    this.#failures = 0;
+    this.#lastError = undefined;
+    metrics.set('etcd_warden_backup_consecutive_failures', { cluster: this.#config.name }, 0);
   }
 
   #handleFailure(error: WardenError): void {

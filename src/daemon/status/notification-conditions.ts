@@ -3,6 +3,9 @@ import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport } from '../../http/types.ts';
 import type { Condition } from '../../notify/types.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { CERTIFICATE_FINDINGS } from '../../telemetry/findings/certificates.ts';
+import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
+import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { deadVoterFindings, transientFindings } from './cluster-findings.ts';
@@ -15,6 +18,16 @@ const PROMPT_CODES: readonly FindingCode[] = ['backup-failed', 'backups-lost', '
 
 /** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
 const DELAYED_CODES: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
+
+/** A standby probes the members, runs the doctor and lists the stores. It does not maintain, prune, drill or record. */
+const STANDBY_CODES: ReadonlySet<string> = new Set([
+  ...[MEMBER_FINDINGS, RECOVERY_FINDINGS, CERTIFICATE_FINDINGS].flatMap(Object.keys),
+  ...(['no-space', 'no-backup', 'too-old', 'backups-unknown', 'backup-failed', 'store-unreachable'] satisfies FindingCode[]),
+]);
+
+export function isCheckedByStandby(code: string): boolean {
+  return STANDBY_CODES.has(code);
+}
 
 /**
  * @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness.
@@ -31,13 +44,14 @@ export function conditionsOf(
   const reasons = report.reasons
     .filter(({ cluster, code }) => !UNSENDABLE_CODES.has(code) && (code !== 'no-backup' || listed.has(cluster ?? '')))
     .filter(({ code }) => code !== 'watch-incomplete' || !isFirstScanPending)
-    .map(({ cluster, code, message }): Condition => ({
+    .map(({ cluster, code, message, unreached }): Condition => ({
       cluster,
       code,
       severity: severityOf(code),
       text: message,
       steps: findings[cluster ?? '']?.find((finding) => finding.code === code)?.steps,
       subjects: subjectsOf(findings[cluster ?? '']?.filter((finding) => finding.code === code) ?? []),
+      ...(unreached && { isLocal: true }),
       ...(DELAYED_CODES.has(code) ? { transient: true } : {}),
     }));
   const warnings = clusters.flatMap((status) => {

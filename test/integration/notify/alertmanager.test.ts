@@ -44,7 +44,17 @@ async function findAlert(cluster: string, name: string) {
 
 function noticeOf(cluster: string, code: string): Notice {
   const steps = [{ title: 'raise the quota', commands: [] }];
-  return { cluster, code, severity: 'warning', text: '90 % are in use', steps, host: 'host a', sinceMs: Date.now(), resolved: false };
+  return {
+    cluster,
+    code,
+    severity: 'warning',
+    text: '90 % are in use',
+    steps,
+    host: 'host a',
+    sender: 'host a',
+    sinceMs: Date.now(),
+    resolved: false,
+  };
 }
 
 test('alerts are read back as they were sent, except those of Prometheus rules', async () => {
@@ -55,6 +65,15 @@ test('alerts are read back as they were sent, except those of Prometheus rules',
   await fetch(`${alertmanager.url}/api/v2/alerts`, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body });
   expect(await findAlert('read', 'NoQuorum')).toBeDefined();
   expect((await fetchFiringAlerts(receiver, signal)).filter(({ cluster }) => cluster === 'read')).toEqual([notice]);
+});
+
+test('a host whose clock is ahead resolves its alert', async () => {
+  const aheadMs = Date.now() + 30_000;
+  const notice = noticeOf('ahead', 'full-of-data');
+  await send(receiver, [notice], aheadMs, signal);
+  expect(await findAlert('ahead', 'FullOfData')).toBeDefined();
+  await send(receiver, [{ ...notice, resolved: true }], aheadMs, signal);
+  expect(await findAlert('ahead', 'FullOfData')).toBeUndefined();
 });
 
 test('a daemon that starts while etcd is down keeps the alert of its predecessor firing', async () => {
