@@ -18,7 +18,17 @@ export type {
 } from './load/build-store.ts';
 export type { Schedule, Secret } from './values.ts';
 
-export interface ClusterConfig extends ReturnType<typeof buildCluster> {}
+/** Where the discovered members are remembered. See src/etcd/cluster/known-members.ts. */
+export interface KnownMembersUse {
+  readonly stateDir: string;
+  /** Members that may be a clone are refused. */
+  readonly onlyConfirmed?: true;
+}
+
+export interface ClusterConfig extends ReturnType<typeof buildCluster> {
+  /** Set by the daemon and by `run --once`. It is not an option. */
+  readonly knownMembers?: KnownMembersUse;
+}
 export type MaintenanceConfig = ClusterConfig['maintenance'];
 export type ProofConfig = ClusterConfig['proof'];
 export type RetentionConfig = ClusterConfig['retention'];

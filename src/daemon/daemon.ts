@@ -1,6 +1,7 @@
 /** The daemon's lifecycle: it starts, serves HTTP requests, reloads its configuration, and shuts down. */
 import { mkdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { withKnownMembers } from '../config/known-members.ts';
 import type { Config } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { formatAddress } from '../http/address.ts';
@@ -301,7 +302,8 @@ class Daemon {
       this.#logger.warn({ ...log }, 'changes to log.level and log.format require a restart');
   }
 
-  async #apply(config: Config): Promise<void> {
+  async #apply(loaded: Config): Promise<void> {
+    const config = withKnownMembers(loaded);
     const { stateDir, daemon } = config;
     this.#config = config;
     try {

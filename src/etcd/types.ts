@@ -1,4 +1,5 @@
 /** Types of the etcd clients. IDs are bigint here, and lowercase hex without padding in output. */
+import type { KnownMembersUse } from '../config/types.ts';
 import type { ErrorDetails } from '../errors.ts';
 
 export interface ClusterAccess {
@@ -28,6 +29,8 @@ export interface ClusterAccess {
   readonly streamIdleTimeoutMs: number;
   /** Whether to discover more endpoints from the member list. */
   readonly discover: boolean;
+  /** If set, remembered members stand in while no endpoint responds. */
+  readonly knownMembers?: KnownMembersUse | undefined;
   /** Where members serve their metrics, and the TLS files for that address. Defaults to the client address. */
   readonly metrics?: MetricsAccess | undefined;
 }
@@ -169,6 +172,8 @@ export interface ClusterView {
   readonly silent: readonly { readonly endpoint: string; readonly error: MemberError }[];
   /** Set if the member list was requested from an `etcd grpc-proxy`. `namespaced`: it adds a prefix to every key. */
   readonly proxy?: { readonly endpoint: string; readonly namespaced: boolean } | undefined;
+  /** Set if no configured endpoint responds, and remembered members do. `unconfirmed`: they may be a clone. */
+  readonly fallback?: 'confirmed' | 'unconfirmed';
   /** Set if members have different revisions for the same raft entries. */
   readonly divergence?: Divergence | undefined;
   /** Additional notes for the operator, for example about addresses that were skipped. */

@@ -2,7 +2,7 @@
 import { isOwnerInDoubt, unidentifiedOwnerOf } from '../../catalog/generations/owner.ts';
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
-import { type Clearance, clearanceOf } from '../../catalog/removal/clearance.ts';
+import { type Clearance, clearanceOf, emptyClearance } from '../../catalog/removal/clearance.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { identifyOwnerByProbe, probeConfigured, type ProbedCluster, type ProbeOutcome } from '../../changes/probe-owner.ts';
@@ -13,6 +13,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import { readRefusals, refusalsPath } from './refusals.ts';
 import { coversRecordedRules } from './rules-digest.ts';
+import { detectUnconfirmedCluster } from './unconfirmed-cluster.ts';
 
 /** A shell may export this variable for etcdctl, and for any cluster. */
 const SHELL_VARIABLE = 'ETCDCTL_ENDPOINTS';
@@ -23,6 +24,8 @@ const ACCESS_FAULT_CODES: ReadonlySet<string> = new Set(['tls-failed', 'login-fa
 export interface CheckedClearance extends Clearance {
   /** Why the endpoints that the user gave could not be probed. */
   readonly probeFailure?: Error | undefined;
+  /** Why nothing may be removed, if only members that may be a clone respond. */
+  readonly unconfirmed?: Error;
   /** {@link SHELL_VARIABLE} leads to an unrelated cluster, and did not count as evidence. */
   readonly ignoresEndpoints?: boolean;
 }
@@ -33,6 +36,9 @@ export interface CheckedClearance extends Clearance {
  */
 export async function askOwner(listed: Catalog, context: JobContext): Promise<CheckedClearance> {
   const { owner, cluster, generations } = listed;
+  const unconfirmed = await detectUnconfirmedCluster(cluster, context);
+  if (unconfirmed !== undefined) return { ...emptyClearance({ ...listed, owner: { kind: 'unknown' } }), unconfirmed };
+
   const nowMs = context.now().getTime();
   const isKnownFromBackup = owner.kind === 'identified' && owner.isTentative !== true;
   if (isKnownFromBackup || currentGeneration(generations) === undefined)
@@ -79,8 +85,9 @@ async function identifyAmongClones(catalog: Catalog, probed: ProbedCluster | und
   return { ...catalog, owner: unidentifiedOwnerOf(catalog, probed && hex(probed.view.clusterId)) };
 }
 
-/** @throws WardenError `refused` if all backups evidently have another owner */
-export function refuseStranger({ catalog: { owner, cluster } }: Clearance, context: JobContext): void {
+/** @throws WardenError `refused` if all backups evidently have another owner, or the running cluster may be a clone */
+export function refuseStranger({ catalog: { owner, cluster }, unconfirmed }: CheckedClearance, context: JobContext): void {
+  if (unconfirmed !== undefined) throw unconfirmed;
   if (owner.kind !== 'stranger') return;
   // The endpoints may come from ETCDCTL_ENDPOINTS or a file, where the operator does not see them.
   const settings = settingsOf(context.config, cluster);

@@ -16,7 +16,7 @@ import type { RetentionVerdict } from '../../retention/types.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
-import { askOwner } from './ask-owner.ts';
+import { askOwner, type CheckedClearance } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
 
@@ -86,7 +86,8 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
   throw storeFullError(store, latest, whyNothingIsLeft(store, clearance, cluster), request);
 }
 
-function whyNothingIsLeft(store: Store, clearance: Clearance, { retention }: ClusterConfig): Obstacle {
+function whyNothingIsLeft(store: Store, clearance: CheckedClearance, { retention }: ClusterConfig): Obstacle {
+  if (clearance.unconfirmed !== undefined) return { reason: clearance.unconfirmed.message, hint: ENLARGE };
   const { owner, backups } = clearance.catalog;
   if (owner.kind === 'stranger') return { reason: `its backups belong to another cluster (${owner.reason})`, hint: ENLARGE };
   if (isEmptyPolicy(policyOn(retention, store.name)))

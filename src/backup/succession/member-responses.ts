@@ -3,8 +3,7 @@ import { WardenError } from '../../errors.ts';
 import { withoutLogin } from '../../etcd/client/access.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { metricsTls, metricsUrl } from '../../etcd/client/metrics-address.ts';
-import { createMetricsParser, fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
+import { fetchProcessStart } from '../../etcd/client/process-start.ts';
 import { hex } from '../../etcd/ids.ts';
 import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
@@ -91,19 +90,7 @@ export interface MemberClock {
 
 /** Returns undefined if the member's metrics cannot be read. */
 export async function fetchMemberClock(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<MemberClock | undefined> {
-  let started: number | undefined;
-  const parser = createMetricsParser({
-    wanted: /^process_start_time_seconds /,
-    series: (_name, _labels, value) => void (started = value),
-    end: () => started,
-  });
-  try {
-    const { metrics = {} } = access;
-    const limited = abortAfter(RESPONSE_TIMEOUT_MS, signal);
-    const { content, date } = await fetchMetricsPage(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), parser, limited);
-    const nowMs = Date.parse(date ?? '');
-    return Number.isNaN(nowMs) ? undefined : { nowMs, uptimeMs: nowMs - content * 1000 };
-  } catch {
-    return undefined;
-  }
+  const start = await fetchProcessStart(access, endpoint, abortAfter(RESPONSE_TIMEOUT_MS, signal));
+  const nowMs = Date.parse(start?.date ?? '');
+  return start === undefined || Number.isNaN(nowMs) ? undefined : { nowMs, uptimeMs: nowMs - start.startedMs };
 }

@@ -18,15 +18,17 @@ import type { BackupRun, SnapshotRun } from './backup-run.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
 
-type ChosenGeneration = Pick<SnapshotRun, 'catalog' | 'assignment'>;
+type ChosenGeneration = Pick<SnapshotRun, 'catalog' | 'assignment' | 'request'>;
 
 /** @throws WardenError `refused` for a clone or a new generation that the caller must accept first */
 export async function chooseGeneration(
-  { request, access, context }: BackupRun,
+  { request: requested, access, context }: BackupRun,
   listed: Catalog,
   view: ClusterView,
 ): Promise<ChosenGeneration> {
   const { signal } = context;
+  // Only a configured endpoint can show that a new history is ours.
+  const request = view.fallback === 'unconfirmed' ? { ...requested, onNewGeneration: 'refuse' as const } : requested;
   const probed = { view, access };
   const observed = observedClusterOf(view);
   const catalog = await identifyOwnerByProbe(withSurvivorAsOwner(listed, observed), probed, signal);
@@ -40,7 +42,7 @@ export async function chooseGeneration(
   // A run that frees up space for this backup removes nothing of another cluster.
   const { generationId, parent } = assignment;
   const mayStillBeRefused = parent !== undefined && !acceptCluster;
-  return { catalog: mayStillBeRefused ? withTentativeOwner(catalog, generationId) : withOwner(catalog, generationId), assignment };
+  return { catalog: mayStillBeRefused ? withTentativeOwner(catalog, generationId) : withOwner(catalog, generationId), assignment, request };
 }
 
 export function sourceOf({ view, access }: ProbedCluster, signal: AbortSignal): BackupSource {

@@ -78,7 +78,7 @@ async function backUpIfNeeded(
   { initialView, view }: Record<'initialView' | 'view', ClusterView>,
 ): Promise<TakenBackup> {
   const { cluster, lock, context } = run;
-  const { catalog, assignment } = await chooseGeneration(run, listed, view);
+  const { catalog, assignment, request } = await chooseGeneration(run, listed, view);
 
   if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
   const reused = reuseConcurrentBackup(run, assignment, initialView);
@@ -86,7 +86,7 @@ async function backUpIfNeeded(
 
   await advise(run, 'leftovers', async (limited) => run.hooks.afterListing?.(catalog, limited));
   const signal = AbortSignal.any([context.signal, lock.signal]);
-  const snapshotRun = { ...run, view, catalog, assignment, context: { ...context, signal } };
+  const snapshotRun = { ...run, request, view, catalog, assignment, context: { ...context, signal } };
   const space = new StoreSpace(snapshotRun);
   return space.guard(() => snapshotAndPublish(snapshotRun, space));
 }

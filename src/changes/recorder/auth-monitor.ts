@@ -6,6 +6,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { BackupNeed } from '../recorder-state.ts';
 import type { NewestBackup } from './start-position.ts';
+import { findKnownMembers } from '../../etcd/cluster/known-members.ts';
 
 /** Each query adds an entry to the raft log. */
 const POLL_INTERVAL_MS = 60_000;
@@ -37,10 +38,17 @@ export class AuthMonitor {
     return { reason: 'users-changed', sinceMs, from: 0n };
   }
 
+  /** Remembered members are queried only after all configured endpoints have failed. */
+  async *#findEndpoints(signal: AbortSignal): AsyncGenerator<string> {
+    yield* this.#access.endpoints;
+    const fallback = await findKnownMembers(this.#access, signal);
+    for (const { endpoint } of fallback?.statuses ?? []) yield endpoint;
+  }
+
   async #fetchAuthRevision(signal: AbortSignal): Promise<void> {
     const { logger, now } = this.#context;
     this.#polledMs = performance.now();
-    for (const endpoint of this.#access.endpoints) {
+    for await (const endpoint of this.#findEndpoints(signal)) {
       try {
         const revision = await withMember(this.#access, endpoint, (client) => client.authRevision(signal));
         if (revision !== this.#observed?.revision) this.#observed = { revision, sinceMs: now().getTime() };

@@ -1,4 +1,5 @@
 /** Decides whether this daemon is active for a cluster or a standby. The daemons of a cluster use leader election through etcd. */
+import { withOnlyConfirmedMembers } from '../../config/known-members.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import type { Coordination } from '../../etcd/coordination/coordination.ts';
@@ -63,7 +64,9 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange, foll
         import('../../etcd/coordination/coordination.ts'),
         import('../../etcd/client/access.ts'),
       ]);
-      coordination = openCoordination(accessOf(cluster), { keyPrefix: cluster.keyPrefix, logger });
+      // A daemon that may not maintain must leave the election to one that may.
+      const access = accessOf(withOnlyConfirmedMembers(cluster));
+      coordination = openCoordination(access, { keyPrefix: cluster.keyPrefix, logger });
       if (stopped) return;
       const campaign = coordination.campaign('daemon');
       campaign.onChange(setState);

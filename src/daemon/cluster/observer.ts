@@ -22,16 +22,24 @@ import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
 import { lastingDivergence } from '../../etcd/cluster/divergence.ts';
+import type { Logger } from '../../telemetry/logger.ts';
 
-export type Observe = (cluster: ClusterConfig, signal: AbortSignal) => Promise<ClusterView>;
+export type Observe = (cluster: ClusterConfig, signal: AbortSignal, logger: Logger) => Promise<ClusterView>;
 
 /** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
-export const observeWithClient: Observe = async (cluster, signal) => {
-  const [{ probeHealth }, { accessOf }] = await Promise.all([
+export const observeWithClient: Observe = async (cluster, signal, logger) => {
+  const [{ probeHealth }, { accessOf }, { rememberMembers }] = await Promise.all([
     import('../../etcd/cluster/write-probe.ts'),
     import('../../etcd/client/access.ts'),
+    import('../../etcd/cluster/known-members.ts'),
   ]);
-  return probeHealth(accessOf(cluster), { signal });
+  const access = accessOf(cluster);
+  const view = await probeHealth(access, { signal });
+  // The samples already warn about a state directory that cannot be written.
+  await rememberMembers(access, view, signal).catch((error: unknown) =>
+    logger.debug({ error: asError(error) }, 'cannot remember the members'),
+  );
+  return view;
 };
 
 /** What a probe indicates about the need for maintenance. */
@@ -82,7 +90,8 @@ export interface ObserverContext extends ClusterContext {
   readonly onView: (view: ClusterView) => void;
 }
 
-const PROBE_TIMEOUT_MS = 30_000;
+/** A hung member costs one timeout at its configured address, and another at the address that it advertises. */
+const PROBE_TIMEOUT_MS = 45_000;
 /** Longer than an election. */
 const NO_QUORUM_MS = 30_000;
 const SAMPLE_INTERVAL_MS = 10 * 60_000;
@@ -244,7 +253,8 @@ export class Observer {
     const { observe, logger, metrics, stopping } = this.#context;
     const cluster = this.#config.name;
     try {
-      const view = await observe(this.#config, abortAfter(PROBE_TIMEOUT_MS, stopping));
+      const view = await observe(this.#config, abortAfter(PROBE_TIMEOUT_MS, stopping), logger);
+      this.#logFallback(view);
       this.#probeError = undefined;
       recordView(metrics, cluster, view);
       return view;
@@ -256,6 +266,15 @@ export class Observer {
       metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
       return undefined;
     }
+  }
+
+  #logFallback({ fallback }: ClusterView): void {
+    if (fallback === this.#observation?.view.fallback) return;
+    const { logger } = this.#context;
+    const { endpoints } = this.#config;
+    const work = fallback === 'confirmed' ? 'all work continues' : 'backups continue, without pruning and maintenance,';
+    if (fallback === undefined) logger.info({ endpoints }, 'a configured endpoint responds again');
+    else logger.warn({ endpoints }, `no configured endpoint responds; ${work} through the members that were discovered earlier`);
   }
 
   /** Samples feed the forecast. Maintenance also uses them to determine the age of a revision. */

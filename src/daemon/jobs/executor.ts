@@ -1,5 +1,6 @@
 /** Executes each job from the queue in a child process, and keeps it away from hung stores. */
 import { resolve } from 'node:path';
+import { withOnlyConfirmedMembers } from '../../config/known-members.ts';
 import { packConfig } from '../../config/pack.ts';
 import type { Config, StoreConfig } from '../../config/types.ts';
 import { readMounts } from '../../util/mounts.ts';
@@ -103,7 +104,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     const options = {
       ...hooks,
       job,
-      configuration: packConfig({ ...jobConfig, stores }),
+      configuration: packConfig({ ...jobConfig, stores, clusters: restrictMembers(jobConfig.clusters, kind) }),
       logger: logger.child({ ...(cluster === NO_CLUSTER ? {} : { cluster }), job: kind }),
       stopMs,
     };
@@ -125,6 +126,12 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     // Each other job, such as a backup, gets its own process.
     return runInChild({ ...options, ...hangHooks, subscribeToHungDisks, killTimeoutMs: killTimeoutOf(hooks.signal) });
   };
+}
+
+/** Keeps the jobs that compact and defragment away from remembered members that may be a clone. */
+function restrictMembers(clusters: Config['clusters'], kind: JobKind): Config['clusters'] {
+  if (kind !== 'maintain' && kind !== 'trim') return clusters;
+  return Object.fromEntries(Object.entries(clusters).map(([name, cluster]) => [name, withOnlyConfirmedMembers(cluster)]));
 }
 
 /** Returns the absolute paths of the local stores. */

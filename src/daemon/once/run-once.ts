@@ -1,5 +1,6 @@
 /** Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners. */
 import type { BackupResult } from '../../backup/backup.ts';
+import { withKnownMembers } from '../../config/known-members.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { storeIdsOf } from '../../config/store-locations.ts';
 import type { JobContext } from '../../context.ts';
@@ -12,6 +13,7 @@ import { RETRY_WINDOW_MS } from '../../notify/retry.ts';
 import type { Condition, IsUnchecked } from '../../notify/types.ts';
 import { registerDisk } from '../../store/local/disk-timeout.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import { clusterOf } from '../../store/stores.ts';
 import { createMetrics } from '../../telemetry/metrics.ts';
 import { systemClock } from '../clock.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from '../cluster/controller.ts';
@@ -63,7 +65,9 @@ interface FinishedCluster extends ClusterReport {
 }
 
 /** @throws only when the signal aborts; all failures are in the reports */
-export async function runOnce({ clusters, inPod }: OnceRequest, context: JobContext): Promise<readonly ClusterReport[]> {
+export async function runOnce({ clusters: selected, inPod }: OnceRequest, given: JobContext): Promise<readonly ClusterReport[]> {
+  const context = { ...given, config: withKnownMembers(given.config) };
+  const clusters = selected.map(({ name }) => clusterOf(context.config, name));
   const { finished, stuck } = await runJobs(clusters, context);
   context.signal.throwIfAborted();
   if (context.config.notify.receivers.length === 0) return finished;

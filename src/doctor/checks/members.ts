@@ -21,6 +21,7 @@ import { planRollout } from '../rolling.ts';
 import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 import { evaluateSuccession } from '../members/succession.ts';
 import { memberText } from '../../util/names.ts';
+import { checkSingleEndpoint } from '../members/single-endpoint.ts';
 
 export const members: DoctorCheck = {
   name: 'members',
@@ -51,7 +52,11 @@ export const members: DoctorCheck = {
     });
     // The grace period starts again with each restart of the daemon.
     const inGracePeriod = all.filter((condition) => !shown.includes(condition));
-    return { ...report, unchecked: [...unchecked, ...inGracePeriod.map(({ finding }) => finding.code)] };
+    return {
+      ...report,
+      notes: await checkSingleEndpoint(checkContext),
+      unchecked: [...unchecked, ...inGracePeriod.map(({ finding }) => finding.code)],
+    };
   },
 };
 

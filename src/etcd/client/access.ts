@@ -52,6 +52,7 @@ function toAccess(cluster: ClusterConfig): ClusterAccess {
     dialTimeoutMs: cluster.dialTimeoutMs,
     streamIdleTimeoutMs: cluster.streamIdleTimeoutMs,
     discover: cluster.discover,
+    knownMembers: cluster.knownMembers,
     metrics: cluster.maintenance.metrics,
   };
 }

@@ -9,7 +9,7 @@ import { detectLoadBalancer } from './load-balancer.ts';
 import { interruption } from '../client/call-errors.ts';
 import { credentialsOf, type Credentials } from '../client/credentials.ts';
 import { dialRefusalReason } from '../transport/endpoint.ts';
-import { ConnectionError, memberErrorOf, upstreamMessage } from '../error-causes.ts';
+import { ConnectionError, memberErrorOf, probeFailureOf, upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
 import { fetchMemberListFromDatabase } from './database-member-list.ts';
 import { isListening } from './address-probes.ts';
@@ -24,6 +24,7 @@ import { clusterText, memberText } from '../../util/names.ts';
 import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { detectDivergence } from './divergence-probe.ts';
+import { type Fallback, findKnownMembers } from './known-members.ts';
 
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 /** The member has just responded, so a slow response means that it is busy. */
@@ -104,6 +105,7 @@ class ClusterProbe {
   /** Advertised addresses that must not receive a token, with the foreign member that responds there, if any. */
   readonly #unverified = new Map<string, { readonly refusal: WardenError; readonly foreign: Identity | undefined }>();
   readonly #notes: string[] = [];
+  #fallback: Fallback | undefined;
 
   constructor(access: ClusterAccess, options: ProbeOptions) {
     this.#access = access;
@@ -120,8 +122,8 @@ class ClusterProbe {
     const { signal } = this.#options;
     await Promise.all(this.#credentials.endpoints.map(({ url }) => this.#fetchStatus(url)));
     this.#checkSignal();
+    if (this.#configuredStatuses().length === 0) await this.#fallBackToKnownMembers();
     const responded = this.#configuredStatuses();
-    if (responded.length === 0) throw await this.#diagnoseUnreachable();
     await this.#readThrough(distinctMembers(responded));
     const clusterId = await this.#chooseCluster(responded);
     const configured = responded.filter((status) => status.clusterId === clusterId);
@@ -176,12 +178,31 @@ class ClusterProbe {
       strays: this.#strays(clusterId, members),
       silent: this.#credentials.endpoints.flatMap(({ url }) => {
         const response = this.#responses.get(url);
-        return response instanceof Error && !this.#owners.has(url) ? [{ endpoint: url, error: memberErrorOf(response) }] : [];
+        const hasOwner = this.#owners.has(url) || this.#ledToAbsentMember(url, members);
+        return response instanceof Error && !hasOwner ? [{ endpoint: url, error: memberErrorOf(response) }] : [];
       }),
       ...(this.#proxy && { proxy: this.#proxy }),
+      ...(this.#fallback && { fallback: this.#fallback.kind }),
       ...(divergence && { divergence }),
       notes: [...new Set(this.#notes)],
     };
+  }
+
+  /** @throws WardenError the error of the configured endpoints, if no remembered member can stand in for them */
+  async #fallBackToKnownMembers(): Promise<void> {
+    const isRejected = [...this.#responses.values()].some(
+      (response) => response instanceof Error && probeFailureOf(response) === 'rejected',
+    );
+    if (!isRejected) this.#fallback = await findKnownMembers(this.#access, this.#options.signal);
+    this.#checkSignal();
+    if (this.#fallback === undefined) throw await this.#diagnoseUnreachable();
+    for (const status of this.#fallback.statuses) this.#responses.set(status.endpoint, status);
+  }
+
+  /** No member advertises an endpoint such as 127.0.0.1, but it is not wrong just because its member is down. */
+  #ledToAbsentMember(url: string, members: readonly Member[]): boolean {
+    const known = this.#fallback?.known.find(({ endpoint }) => endpoint === url);
+    return members.some(({ id, reachable }) => hex(id) === known?.id && !reachable);
   }
 
   #quorumOf(members: readonly Member[]): boolean {
@@ -299,8 +320,9 @@ class ClusterProbe {
     return response;
   }
 
-  /** Returns the statuses in configured order, which breaks ties between members. */
-  #configuredStatuses(): MemberStatus[] {
+  /** Returns the statuses in configured order, which breaks ties between members. Remembered members may stand in. */
+  #configuredStatuses(): readonly MemberStatus[] {
+    if (this.#fallback !== undefined) return this.#fallback.statuses;
     return this.#credentials.endpoints.flatMap(({ url }) => {
       const response = this.#responses.get(url);
       return response === undefined || response instanceof Error ? [] : [response];

@@ -2,7 +2,7 @@
  * A failover client for calls that any member can serve: it tries one endpoint after another until one succeeds. Calls
  * go only to the cluster that a probe would also select. That cluster is chosen at the first call and then kept,
  * because a lock or an election is valid only there. Unreachable endpoints are retried periodically, so that they can
- * be used or can outvote the choice.
+ * be used or can outvote the choice. While none responds, the members that the daemon remembers stand in, without a vote.
  */
 import { asError, WardenError } from '../../errors.ts';
 import { silentLogger, type Logger } from '../../telemetry/logger.ts';
@@ -23,6 +23,8 @@ import {
 import { refuseSeparateClusters } from '../cluster/separate-clusters.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
+import { findKnownMembers } from '../cluster/known-members.ts';
+import { probeFailureOf } from '../error-causes.ts';
 
 export interface FailoverClientOptions {
   /** The maximum response size. gRPC's default of 4 MiB is enough for coordination, but not for values. */
@@ -71,6 +73,10 @@ export class FailoverClient {
   #chosenClusterId: bigint | undefined;
   /** The endpoint that responded last comes first. */
   #links: readonly EndpointLink[];
+  /** The links to remembered members. After a disconnect, one is checked again before it is used: a clone may respond. */
+  #standIns: readonly EndpointLink[] = [];
+  #isClosed = false;
+  readonly #maxReplyBytes: number;
   /** Identities that are known to belong to the same etcd cluster. */
   readonly #verifiedIdentities = new WeakSet<ReportedIdentity>();
   readonly #loggedStrays = new Set<string>();
@@ -80,6 +86,7 @@ export class FailoverClient {
     this.#access = access;
     this.#logger = logger;
     this.#fixedClusterId = clusterId;
+    this.#maxReplyBytes = maxReplyBytes;
     this.#links = credentialsOf(access).endpoints.map((endpoint) => new EndpointLink(access, endpoint, maxReplyBytes));
   }
 
@@ -116,7 +123,7 @@ export class FailoverClient {
       if (left <= 0) break;
       try {
         const result = await link.call({ what, timeoutMs: Math.min(left, attemptMs), signal, clusterId }, operation);
-        this.#links = [link, ...this.#links.filter((one) => one !== link)];
+        this.#reorder(link, 'first');
         return result;
       } catch (error) {
         const wardenError =
@@ -125,12 +132,34 @@ export class FailoverClient {
         if (failure === undefined || (wardenError.code !== 'cluster-ids-disagree' && !isTransientRejection(failure))) failure = wardenError;
         if (!FAILOVER_CODES.has(wardenError.code)) break;
         // The next call should not try an unreachable endpoint first.
-        this.#links = [...this.#links.filter((one) => one !== link), link];
+        this.#reorder(link, 'last');
         // The caller aborted before the other endpoints were tried, so their order is unchanged.
         if (signal?.aborted === true) break;
       }
     }
     throw failure ?? this.#noEndpointError(clusterId) ?? new WardenError('timeout', `${what} timed out`);
+  }
+
+  #reorder(link: EndpointLink, place: 'first' | 'last'): void {
+    const reordered = (links: readonly EndpointLink[]): readonly EndpointLink[] => {
+      if (!links.includes(link)) return links;
+      const others = links.filter((one) => one !== link);
+      return place === 'first' ? [link, ...others] : [...others, link];
+    };
+    this.#links = reordered(this.#links);
+    this.#standIns = reordered(this.#standIns);
+  }
+
+  /**
+   * Returns the configured endpoints, or the members that stand in for them.
+   * @throws WardenError if none responds
+   */
+  async findEndpoints(signal: AbortSignal | undefined): Promise<string[]> {
+    const { requestTimeoutMs } = this.#access;
+    const clusterId = await this.#resolveClusterId(requestTimeoutMs, signal);
+    await this.#connectToCluster(clusterId, requestTimeoutMs, signal);
+    const standIns = this.#activeStandIns(clusterId);
+    return (standIns.length > 0 ? standIns : this.#links).map(({ endpoint }) => endpoint.url);
   }
 
   /**
@@ -139,7 +168,7 @@ export class FailoverClient {
    */
   async admit(endpoint: string, signal: AbortSignal | undefined): Promise<void> {
     const clusterId = await this.#resolveClusterId(this.#access.requestTimeoutMs, signal);
-    const link = this.#links.find((one) => one.endpoint.url === endpoint);
+    const link = [...this.#links, ...this.#standIns].find((one) => one.endpoint.url === endpoint);
     const identity = link?.currentIdentity ?? (await link?.identify(signal));
     if (identity === undefined) throw new WardenError('config-invalid', `${endpoint} is not an endpoint of ${this.#access.name}`);
     if (identity.clusterId !== clusterId) throw strayError(this.#access.name, identity, clusterId);
@@ -151,7 +180,8 @@ export class FailoverClient {
   }
 
   close(): void {
-    for (const link of this.#links) link.close();
+    this.#isClosed = true;
+    for (const link of [...this.#links, ...this.#standIns]) link.close();
   }
 
   async #resolveClusterId(timeoutMs: number, signal: AbortSignal | undefined): Promise<bigint> {
@@ -174,7 +204,7 @@ export class FailoverClient {
       return identities.filter((one) => one.clusterId === clusterId).length * 2 > this.#links.length;
     });
     const identities = this.#recentIdentities();
-    if (identities.length === 0) throw combineEndpointErrors(this.#access.name, failures);
+    if (identities.length === 0) return this.#connectToStandIns(failures, signal);
     return selectCluster(this.#access.name, identities, ({ endpoint, clusterId }) => {
       const link = this.#links.find((one) => one.endpoint.url === endpoint);
       return link === undefined ? Promise.resolve(false) : link.hasQuorum({ what: 'a read', timeoutMs, signal, clusterId });
@@ -183,9 +213,43 @@ export class FailoverClient {
 
   async #connectToCluster(clusterId: bigint, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     const found = (): boolean => this.#links.some(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
-    if (found()) return;
+    if (found() || this.#activeStandIns(clusterId).length > 0) return;
     const failures = await this.#identifyAll(timeoutMs, signal, found);
-    if (!found()) throw this.#noEndpointError(clusterId) ?? combineEndpointErrors(this.#access.name, failures);
+    if (found()) return;
+    if (this.#hasRespondingEndpoint()) throw this.#noEndpointError(clusterId) ?? combineEndpointErrors(this.#access.name, failures);
+    const knownId = await this.#connectToStandIns(failures, signal);
+    if (knownId !== clusterId) throw this.#clusterChangedError(clusterId, knownId);
+  }
+
+  /**
+   * @param failures those of the configured endpoints, which are thrown if no remembered member responds
+   * @returns the cluster of the remembered members
+   */
+  async #connectToStandIns(failures: readonly Error[], signal: AbortSignal | undefined): Promise<bigint> {
+    const failure = combineEndpointErrors(this.#access.name, failures);
+    const fallback = probeFailureOf(failure) === 'rejected' ? undefined : await findKnownMembers(this.#access, signal);
+    if (fallback === undefined || this.#isClosed) throw failure;
+
+    const links = fallback.statuses.map(({ endpoint }) => this.#openStandIn(endpoint));
+    await Promise.allSettled(links.map((link) => link.identify(signal)));
+    return fallback.clusterId;
+  }
+
+  #openStandIn(url: string): EndpointLink {
+    const existing = this.#standIns.find(({ endpoint }) => endpoint.url === url);
+    if (existing !== undefined) return existing;
+    const link = new EndpointLink(this.#access, credentialsOf(this.#access).parse(url), this.#maxReplyBytes);
+    this.#standIns = [...this.#standIns, link];
+    return link;
+  }
+
+  #activeStandIns(clusterId: bigint): EndpointLink[] {
+    if (this.#hasRespondingEndpoint()) return [];
+    return this.#standIns.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
+  }
+
+  #hasRespondingEndpoint(): boolean {
+    return this.#links.some(({ currentIdentity }) => currentIdentity !== undefined);
   }
 
   /** Runs again after each new connection. */
@@ -227,7 +291,7 @@ export class FailoverClient {
     const identified = this.#links.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
     // A call to a member that is cut off from its peers would wait for its whole timeout.
     const lacksLeader = ({ currentIdentity }: EndpointLink): number => Number(currentIdentity?.leader === 0n);
-    const preferred = identified.toSorted((a, b) => lacksLeader(a) - lacksLeader(b));
+    const preferred = [...identified, ...this.#activeStandIns(clusterId)].toSorted((a, b) => lacksLeader(a) - lacksLeader(b));
     return [...preferred, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
   }
 

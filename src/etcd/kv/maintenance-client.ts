@@ -6,7 +6,6 @@ import { asError, WardenError } from '../../errors.ts';
 import { abortable, keysDenied } from '../client/call-errors.ts';
 import { DELETE, WATCH } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';
-import { credentialsOf } from '../client/credentials.ts';
 import { MemberClient } from '../client/member-client.ts';
 import { RANGE_PAGE } from '../transport/range-page.ts';
 import { readKey, writeKey } from './single-key.ts';
@@ -89,7 +88,8 @@ export function openMaintenanceClient(access: ClusterAccess, options: { readonly
 
 /** Returns the first member that serves a linearizable read. A call that takes minutes must not go to a hung member. */
 async function findMemberInQuorum(access: ClusterAccess, client: FailoverClient, signal: AbortSignal | undefined): Promise<MemberClient> {
-  const members = credentialsOf(access).endpoints.map(({ url }) => new MemberClient(access, url));
+  const endpoints = await client.findEndpoints(signal);
+  const members = endpoints.map((url) => new MemberClient(access, url));
   const stop = new AbortController();
   const failures: WardenError[] = [];
   let first: MemberClient | undefined;

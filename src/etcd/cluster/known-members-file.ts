@@ -1,0 +1,79 @@
+/** The members that the daemon has discovered, in its state directory. The daemon writes the file, and its jobs read it. */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { hostname, uptime } from 'node:os';
+import { join, resolve } from 'node:path';
+import { decimal, hexId, integer, list, optional, record, text } from '../../format/json-readers.ts';
+import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { readBootIdentity } from '../../store/temporary-files.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
+import type { ClusterAccess } from '../types.ts';
+
+/** A member as it last responded. */
+export interface KnownMember {
+  readonly id: string;
+  readonly endpoint: string;
+  readonly raftTerm: string;
+  readonly revision: string;
+  /** When its process started. Absent for configured endpoints, and without metrics. */
+  readonly startedMs?: number | undefined;
+}
+
+export interface KnownMembers {
+  readonly clusterId: string;
+  /** The result of {@link identifyWriter} in the process that wrote the file. */
+  readonly writer: string;
+  /** When the start times were last read. */
+  readonly startsReadMs: number;
+  readonly members: readonly KnownMember[];
+}
+
+const SCHEMA = 1;
+const MAX_MEMBERS = 100;
+/** A hung state directory must not stop the probes. */
+const FILE_TIMEOUT_MS = 3_000;
+
+const readMember = record<KnownMember>({ id: hexId, endpoint: text, raftTerm: decimal, revision: decimal, startedMs: optional(integer) });
+const readContent = record<KnownMembers & { readonly schema: number }>({
+  schema: integer,
+  clusterId: hexId,
+  writer: text,
+  startsReadMs: integer,
+  members: list(readMember, MAX_MEMBERS),
+});
+
+/**
+ * Other endpoints may lead to another cluster, so they have a file of their own.
+ * @returns undefined if only the configured endpoints may be used. No other address gets the password.
+ */
+export function knownMembersPath({ name, endpoints, knownMembers, discover, user }: ClusterAccess): string | undefined {
+  if (knownMembers === undefined || !discover || user !== undefined) return undefined;
+  return join(knownMembers.stateDir, 'members', `${name}.${digestOf(endpoints.toSorted())}.json`);
+}
+
+/** Returns undefined if the file is missing, damaged or from a different version. */
+export async function readKnownMembers(path: string, signal: AbortSignal | undefined): Promise<KnownMembers | undefined> {
+  try {
+    const content = await raceTimeout(FILE_TIMEOUT_MS, signal, () => readSmallFile(path));
+    const { schema, ...known } = readContent(JSON.parse(content), '');
+    return schema === SCHEMA ? known : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** @throws the file system error */
+export function writeKnownMembers(path: string, known: KnownMembers, signal: AbortSignal): Promise<void> {
+  const content = `${JSON.stringify({ schema: SCHEMA, ...known })}\n`;
+  return raceTimeout(FILE_TIMEOUT_MS, signal, () => replaceSmallFile(path, content, { synced: true }));
+}
+
+/** A copied VM has the file of its original, and may have its host name too. Only the boot always differs. */
+export function identifyWriter(path: string): string {
+  const boot = readBootIdentity((file) => readFileSync(file, 'utf8'), Date.now() / 1000 - uptime());
+  return digestOf([boot, hostname(), resolve(path)]);
+}
+
+function digestOf(parts: readonly string[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 16);
+}
