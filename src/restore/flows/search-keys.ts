@@ -62,5 +62,6 @@ async function readKeys(search: Search, prepared: PreparedRestore, inputs: Resto
     if (!isRestored) leftOut.add(key);
   }
   const note = `the prefixes leave out ${hasSeenAll ? '' : 'about '}${count(leftOut.size, 'key')}: ${leftOut.text()}`;
-  return { ...leased.advice(hasSeenAll), leftOutNotes: leftOut.size === 0 ? [] : [note] };
+  const advice = hasSeenAll ? leased.advice() : leased.adviceForLiveData();
+  return { ...advice, leftOutNotes: leftOut.size === 0 ? [] : [note] };
 }

@@ -6,6 +6,7 @@ import { step } from './step.ts';
 import type { PlanStep } from './types.ts';
 
 export const ADD_CERTIFICATES_NOTE = 'add --cacert, and --cert and --key if etcd requires a client certificate';
+const LIVE_LOCK_NOTE = 'SKIP THIS if a client has run since etcd started: the key may be a live lock by now';
 
 /** Where and how etcdctl reaches the new cluster. */
 export interface Etcdctl {
@@ -48,7 +49,7 @@ export function deleteKeysSteps(keys: readonly string[] | undefined, { where, fl
       why: 'otherwise a former leader finds its own name there, and leads again',
       where,
       commands: keys.map((key) => commandOf(argsOf(key))),
-      notes,
+      notes: [LIVE_LOCK_NOTE, ...notes],
     }),
   ];
 }

@@ -1,14 +1,11 @@
 import { expect, test } from 'vitest';
 import { type LeaseAdvice, LeasedKeys } from './lease-warning.ts';
 
-function adviceFor(
-  leasedKeys: readonly string[],
-  { without = [] as string[], others = [] as string[], hasSeenAll = true } = {},
-): LeaseAdvice {
+function adviceFor(leasedKeys: readonly string[], { without = [] as string[], others = [] as string[] } = {}): LeaseAdvice {
   const leased = new LeasedKeys();
   for (const key of [...leasedKeys, ...others].toSorted())
     leased.add(Buffer.from(key), { isLeased: leasedKeys.includes(key), isRestored: !without.includes(key) });
-  return leased.advice(hasSeenAll);
+  return leased.advice();
 }
 
 const PATRONI = ['/service/a/leader', '/service/a/members/pg1', '/service/b/leader', '/service/b/members/pg1'];
@@ -30,13 +27,6 @@ test('a leader key is deleted instead if another restored key starts with it', (
   expect(adviceFor(PATRONI, { others, without: others }).keysToDelete).toEqual([]);
 });
 
-test('no flag is suggested if a raft log may have more keys', () => {
-  expect(adviceFor(PATRONI, { hasSeenAll: false })).toEqual({
-    warnings: [expect.not.stringContaining('--without')],
-    keysToDelete: ['/service/a/leader', '/service/b/leader'],
-  });
-});
-
 test('the warning counts the leader keys that get no command', () => {
   const many = Array.from({ length: 22 }, (_, index) => `/service/${index}/leader`);
   expect(adviceFor(['/\0/leader', ...many]).warnings).toEqual([expect.stringContaining('No command is printed for 4 of them')]);
@@ -46,4 +36,11 @@ test('other keys with a lease are counted, without a word about Patroni', () => 
   expect(adviceFor(['/lock/1', '/lock/2', '/lock/3', '/lock/4', '/lock/5'], { without: ['/lock/1'] }).warnings).toEqual([
     'the data has 4 keys with a lease: /lock/2, /lock/3, /lock/4 and 1 more. Leases restart, so a former holder can regain a lock. To prevent that, delete the key with etcdctl del before clients return',
   ]);
+});
+
+test('the leader key of a running member gets no command, because its holder renews it', () => {
+  const leased = new LeasedKeys();
+  expect(leased.adviceForLiveData().warnings).toEqual([]);
+  leased.add(Buffer.from('/service/a/leader'), { isLeased: true, isRestored: true });
+  expect(leased.adviceForLiveData()).toEqual({ warnings: [expect.stringContaining('/service/a/leader. Do not delete')], keysToDelete: [] });
 });

@@ -8,6 +8,8 @@ import { KeySample } from './key-sample.ts';
 const PATRONI = 'with Patroni, a former primary then promotes itself without a check of its lag, which can lose committed transactions';
 /** It has no backticks, because such a command would get the endpoints of the old cluster. */
 const GENERAL_REMEDY = 'To prevent that, delete the key with etcdctl del before clients return';
+const LIVE_REMEDY =
+  'Do not delete them, because a running client such as Patroni holds its lock again. If this member has missed a failover, keep the former holder stopped until its lease has expired';
 
 export const UNKNOWN_LEASES_WARNING = `the data could not be searched for keys with a lease. Such keys return, so a former holder can regain a lock: ${PATRONI}. ${GENERAL_REMEDY}. \`etcd-warden keys\` shows the lease of each key`;
 
@@ -43,20 +45,31 @@ export class LeasedKeys {
     if (isRestored && !isInScope) this.#others.add(key);
   }
 
-  /** @param hasSeenAll false if the restored data may have keys that were not added, as from a raft log */
-  advice(hasSeenAll: boolean): LeaseAdvice {
+  /** Every key of the restored data must have been added. */
+  advice(): LeaseAdvice {
     const [leaders, others] = [this.#leaders, this.#others];
     const nameable = leaders.keys.filter(fitsInArgument);
-    const toExclude = hasSeenAll ? nameable.filter((key) => !this.#prefixes.has(key)) : [];
+    const toExclude = nameable.filter((key) => !this.#prefixes.has(key));
     const toDelete = nameable.filter((key) => !toExclude.includes(key));
 
     const warnings: string[] = [];
-    if (leaders.size > 0) warnings.push(leaderWarning(leaders, toExclude, toDelete, hasSeenAll));
+    if (leaders.size > 0) warnings.push(leaderWarning(leaders, toExclude, toDelete));
     if (others.size > 0)
       warnings.push(
         `the data has ${count(others.size, 'key')} with a lease: ${others.text()}. Leases restart, so a former holder can regain a lock. ${GENERAL_REMEDY}`,
       );
     return { warnings, keysToDelete: toDelete.map(String) };
+  }
+
+  /**
+   * A running member or its raft log names the current holders, who renew their leases as soon as etcd is back. A
+   * deletion would take a live lock away.
+   */
+  adviceForLiveData(): LeaseAdvice {
+    const samples = [this.#leaders, this.#others].filter(({ size }) => size > 0);
+    if (samples.length === 0) return { warnings: [], keysToDelete: [] };
+    const names = samples.map((sample) => sample.text()).join('; ');
+    return { warnings: [`keys with a lease keep the holders that this member knows: ${names}. ${LIVE_REMEDY}`], keysToDelete: [] };
   }
 
   #markPrefixesOf(key: Buffer): void {
@@ -66,7 +79,7 @@ export class LeasedKeys {
   }
 }
 
-function leaderWarning(leaders: KeySample, toExclude: readonly Buffer[], toDelete: readonly Buffer[], hasSeenAll: boolean): string {
+function leaderWarning(leaders: KeySample, toExclude: readonly Buffer[], toDelete: readonly Buffer[]): string {
   const subject = plural(
     leaders.size,
     `the leader key ${leaders.text()} returns with its`,
@@ -79,8 +92,9 @@ function leaderWarning(leaders: KeySample, toExclude: readonly Buffer[], toDelet
   }
   if (toDelete.length > 0) {
     const names = toDelete.map((key) => displayKey(key)).join(', ');
-    const risk = `a prefix filter ${hasSeenAll ? 'would' : 'could'} drop other keys too`;
-    sentences.push(`Keep the clients stopped until you have deleted ${names} from the new cluster: ${risk}`);
+    sentences.push(
+      `Keep the clients stopped until you have deleted ${names} from the new cluster: a prefix filter would drop other keys too`,
+    );
   }
   const withoutCommand = leaders.size - toExclude.length - toDelete.length;
   if (withoutCommand > 0)
