@@ -41,6 +41,8 @@ export interface Finding {
   readonly steps?: readonly Step[];
   /** The stored data that has writes which the cluster lacks. Not part of the JSON output. */
   readonly newerData?: NewestPoint;
+  /** Which host took which backup, if `newerData` may come from a copied VM. */
+  readonly backupHosts?: string | undefined;
   /** The facts of `cluster-disputed`. Not part of the JSON output. */
   readonly dispute?: Dispute;
   /** No adviser replaces these steps, even if there are none. Not part of the JSON output. */

@@ -15,6 +15,7 @@ const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'ut
 const fullManifest: Required<Manifest> = {
   ...(sampleManifest() as Required<Manifest>),
   label: 'x',
+  host: 'db1',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 1,

@@ -10,6 +10,7 @@ import type { Manifest } from './types.ts';
 const full = sampleManifest({
   voters: 3,
   label: 'before upgrade',
+  host: 'db1',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 3,

@@ -80,6 +80,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
   cluster: name,
   time,
   label: optional(text),
+  host: optional(text),
   clusterId: hexId,
   clusterIdAtEnd: hexId,
   lineage,

@@ -45,6 +45,8 @@ export interface Manifest {
   /** The start time of the backup. */
   readonly time: string;
   readonly label?: string;
+  /** The host that took the backup. Only advice uses it. */
+  readonly host?: string;
   /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;
   readonly clusterIdAtEnd: string;

@@ -56,6 +56,7 @@ export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' 
   readonly retention: string;
   readonly startedAt: Date;
   readonly label: string | undefined;
+  readonly host: string;
   readonly totalMs: number;
 }
 
@@ -66,7 +67,7 @@ export function composeManifest(
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
   const { encoded, head, scanResult, storageVersion } = attempt;
-  const { id, cluster, startedAt, label, stores, warnings, totalMs, voters, retention } = facts;
+  const { id, cluster, startedAt, label, host, stores, warnings, totalMs, voters, retention } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
@@ -76,6 +77,7 @@ export function composeManifest(
     cluster,
     time: startedAt.toISOString(),
     ...(label === undefined ? {} : { label }),
+    host,
     clusterId: hex(status.clusterId),
     clusterIdAtEnd: hex(clusterIdAtEnd),
     lineage: assignment.generationId,

@@ -1,4 +1,5 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
+import { hostname } from 'node:os';
 import { randomBytes } from 'node:crypto';
 import type { NewFact } from '../../catalog/generations/facts.ts';
 import { factsOfBackup } from '../../catalog/generations/assignment.ts';
@@ -53,6 +54,7 @@ export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSna
     cluster: cluster.name,
     startedAt: run.startedAt,
     label: request.label ?? cluster.backup.label,
+    host: hostname(),
     totalMs: performance.now() - run.startedMs,
     stores: targetStoresOf(cluster),
     retention: rulesDigestOf(cluster.retention, cluster.changes.keepMs),

@@ -11,7 +11,7 @@ import type { Backup, Catalog } from '../types.ts';
 import { type Announcement, pendingAnnouncementOf } from './announcements.ts';
 import { detectGeneration, mayJustLag } from './continuity.ts';
 import type { FactOf, NewFact } from './facts.ts';
-import { howToRecover } from './mismatch.ts';
+import { howToRecover, howToRuleOutCopy } from './mismatch.ts';
 import { generationFor } from './owner.ts';
 import { OtherClusterError } from './refusal.ts';
 import { generationsOutlivedBy, isAccepted, isClone } from './states.ts';
@@ -124,7 +124,7 @@ function openGeneration(
   const announcement = pendingAnnouncementOf(catalog, clusterId);
   if (announcement !== undefined) return { ...opened, opens: `${reason}; ${describeOrigin(announcement)}`, announced: true };
   if (request.acceptCluster) return { ...opened, opens: reason, accepts: reason };
-  if (request.onNewGeneration === 'refuse') throw mismatchError(catalog, request.cluster, reason);
+  if (request.onNewGeneration === 'refuse') throw mismatchError(catalog, request.cluster, clusterId, reason);
   return { ...opened, opens: reason };
 }
 
@@ -143,12 +143,14 @@ function describeOrigin(fact: Announcement | FactOf<'succession'>): string {
   }
 }
 
-function mismatchError(catalog: Catalog, cluster: string, reason: string): OtherClusterError {
+function mismatchError(catalog: Catalog, cluster: string, clusterId: string, reason: string): OtherClusterError {
   const accepted = newestAcceptedBackup(catalog);
-  const wayBack = accepted === undefined ? '' : `if it has lost its data, ${howToRecover(accepted.id)}; `;
+  const check = howToRuleOutCopy(accepted, clusterId);
+  const first = check === undefined ? '' : `first ${check}. Then, `;
+  const wayBack = accepted === undefined ? '' : `if the cluster has lost its data, ${howToRecover(accepted.id)}; `;
   return new OtherClusterError(
     'history',
     `cluster ${cluster} does not match its earlier backups: ${reason}`,
-    `${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
+    `${first}${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
   );
 }

@@ -1,8 +1,9 @@
 /** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. */
 import { newestAcceptedBackup } from '../eligible.ts';
 import { command } from '../../util/quote.ts';
-import type { Catalog } from '../types.ts';
+import type { Backup, Catalog } from '../types.ts';
 import { dataLossOf, describeDataLoss } from './emptied.ts';
+import { describeHosts, hostTextOf } from './hosts.ts';
 import type { Generation } from './types.ts';
 import { clusterText } from '../../util/names.ts';
 
@@ -16,14 +17,39 @@ export interface Mismatch {
 export const CLONE_REMEDY =
   'give the clone a name of its own, with --cluster or under `clusters` in the configuration file. Only if it replaces the other cluster, stop that one, and run';
 
-export function describeClone({ cluster }: Catalog): string {
-  return `this cluster is a clone: the cluster that was backed up as ${clusterText(cluster)} before it has continued to take backups`;
+const COPY_REMEDY =
+  'give the copy a name of its own, with --cluster or under `clusters` in the configuration file. Only if this cluster is the real one, stop the backups of the other, and run';
+
+/** A command that accepts the cluster completes the remedy. */
+export function describeClone(catalog: Catalog, { clusterId }: Generation): Pick<Mismatch, 'message' | 'remedy'> {
+  const name = clusterText(catalog.cluster);
+  const accepted = newestAcceptedBackup(catalog);
+  // A copied VM that runs first continues the generation of its original, which is then recorded as the clone.
+  const mayBeOriginal = accepted?.manifest.clusterId === clusterId;
+  if (!mayBeOriginal)
+    return {
+      message: `this cluster is a clone: the cluster that was backed up as ${name} before it has continued to take backups`,
+      remedy: CLONE_REMEDY,
+    };
+  return {
+    message: `two clusters with one ID are backed up as ${name}, so one of them is a clone (${describeHosts(catalog, clusterId)}). The backups of the other one count as latest`,
+    remedy: COPY_REMEDY,
+  };
+}
+
+/** Returns the check that precedes a recovery of this backup, if a copied VM may have taken it. */
+export function howToRuleOutCopy(backup: Backup | undefined, clusterId: string): string | undefined {
+  if (backup?.manifest.clusterId !== clusterId) return undefined;
+  const diff = command('etcd-warden', 'diff', backup.id, 'live');
+  return `make sure that backup ${backup.id}, which ${hostTextOf(backup)} took, is not from a copy of this cluster: \`${diff}\``;
 }
 
 /** @param generation that of the running cluster */
 export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
-  if (generation.state === 'clone')
-    return { kind: 'clone', message: describeClone(catalog), remedy: `To back up both, ${CLONE_REMEDY} \`etcd-warden accept-cluster\`` };
+  if (generation.state === 'clone') {
+    const { message, remedy } = describeClone(catalog, generation);
+    return { kind: 'clone', message, remedy: `To back up both, ${remedy} \`etcd-warden accept-cluster\`` };
+  }
 
   const newest = catalog.backups.findLast((backup) => backup.generationId === generation.id);
   const loss = dataLossOf(catalog, newest);
@@ -36,11 +62,13 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
   if (generation.state !== 'unaccepted') return undefined;
 
   const accepted = newestAcceptedBackup(catalog);
+  const check = howToRuleOutCopy(accepted, generation.clusterId);
+  const first = check === undefined ? '' : `First ${check}. `;
   const wayBack = accepted === undefined ? '' : `To go back to the earlier data, ${howToRecover(accepted.id)}. `;
   return {
     kind: 'unaccepted',
     message: 'the endpoints belong to a different cluster than the earlier backups, or its history was rolled back',
-    remedy: `${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
+    remedy: `${first}${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
   };
 }
 

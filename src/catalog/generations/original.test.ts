@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { backupAt, catalogOf, storedFact } from '../../../test/support/backups/generations.ts';
 import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
+import { mismatchOf } from './mismatch.ts';
 import { type BackupSource, type ObservedMember, refuseClone } from './original.ts';
 
 const last = backupAt(1, { clusterId: 'a' });
@@ -45,4 +46,25 @@ test('a recorded clone is refused by `backup`, but a schedule still backs it up'
   const source = sourceOf({ clusterId: 'b' }, sender);
   await expect(refuseClone(catalog, source, { onNewGeneration: 'refuse' })).rejects.toThrow('this cluster is a clone');
   await expect(refuseClone(catalog, source, SCHEDULED)).resolves.toBeUndefined();
+});
+
+const AFTER_COPY_RAN_FIRST = [
+  { ...backupAt(1, { clusterId: 'a', host: 'copy' }), copies: [{ store: 'local', verified: true }] as never },
+  backupAt(2, { clusterId: 'a', host: 'production', lineage: GENERATION_TWO }),
+] as const;
+
+test('a cluster whose copy may have taken the last backup is told to compare before it recovers', () => {
+  const catalog = catalogOf([...AFTER_COPY_RAN_FIRST]);
+  const { remedy } = mismatchOf(catalog, catalog.generations.at(-1)!)!;
+  expect(remedy).toContain(`${AFTER_COPY_RAN_FIRST[0].id}, which host copy took`);
+  expect(/`etcd-warden (\S+)/.exec(remedy)![1]).toBe('diff');
+});
+
+test('of two clusters with one ID, neither is called the clone, and their hosts are named', () => {
+  const [ofCopy, ofProduction] = AFTER_COPY_RAN_FIRST;
+  const catalog = catalogOf([ofCopy, ofProduction], [storedFact({ kind: 'clone', lineage: GENERATION_TWO, clusterId: 'a' })]);
+  const recordedAsClone = catalog.generations.find(({ state }) => state === 'clone')!;
+  expect(mismatchOf(catalog, recordedAsClone)!.message).toContain(
+    `one of them is a clone (host copy took ${ofCopy.id}; host production took ${ofProduction.id})`,
+  );
 });

@@ -32,16 +32,18 @@ export interface BackupSource {
  * @throws WardenError `refused`
  */
 export async function refuseClone(catalog: Catalog, source: BackupSource, request: Pick<HistoryRequest, 'onNewGeneration'>): Promise<void> {
-  const hint = `${CLONE_REMEDY} \`etcd-warden backup --accept-cluster\``;
+  const accept = '`etcd-warden backup --accept-cluster`';
   const generation = generationFor(catalog, source.observed.clusterId);
-  if (generation?.state === 'clone' && request.onNewGeneration === 'refuse')
-    throw new OtherClusterError('clone', describeClone(catalog), hint, generation.id);
+  if (generation?.state === 'clone' && request.onNewGeneration === 'refuse') {
+    const { message, remedy } = describeClone(catalog, generation);
+    throw new OtherClusterError('clone', message, `${remedy} ${accept}`, generation.id);
+  }
   if (generation !== currentGeneration(catalog.generations)) return;
 
   const original = await findRunningOriginal(catalog, source);
   if (original === undefined) return;
   const message = `this cluster is a clone: the cluster that is backed up as ${clusterText(catalog.cluster)} is still running at ${original}`;
-  throw new OtherClusterError('clone', message, hint);
+  throw new OtherClusterError('clone', message, `${CLONE_REMEDY} ${accept}`);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Formats backups as tables and as JSON. */
 import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
+import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import { dataLossOf, describeDataLoss } from '../../catalog/generations/emptied.ts';
@@ -227,7 +228,7 @@ export function catalogNotes(catalog: Catalog): string[] {
       .filter(isClone)
       .map(
         ({ clusterId, firstId }) =>
-          `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own`,
+          `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own (${describeHosts(catalog, clusterId)})`,
       ),
     ...supersededNotes(backups),
     ...discontinuities

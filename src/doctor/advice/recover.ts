@@ -146,15 +146,18 @@ export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
   ...onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
 ];
 
-/** The newest data comes first. Accepting the cluster gives it up. */
-export const leftBehindSteps: Adviser = ({ newerData }, facts) => {
+/** The way back to the newest data precedes the acceptance, which gives it up. */
+export const leftBehindSteps: Adviser = ({ newerData, backupHosts }, facts) => {
   if (newerData === undefined) return [];
   const { backupId, args } = newerData;
+  const diffCommands = diffCommandsOf(newerData, facts);
+  const mayBeFromCopy = backupHosts !== undefined;
   return [
+    ...(mayBeFromCopy ? [ruleOutCopyStep(backupId, backupHosts, diffCommands)] : []),
     {
       title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
       ...goBackCommandOf(args, facts),
-      notes: [`to compare first, or to find the keys for \`get --put\`:\n${diffCommandsOf(newerData, facts).join('\n')}`],
+      notes: mayBeFromCopy ? [] : [`to compare first, or to find the keys for \`get --put\`:\n${diffCommands.join('\n')}`],
       decision: true,
     },
     {
@@ -166,6 +169,16 @@ export const leftBehindSteps: Adviser = ({ newerData }, facts) => {
     { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
   ];
 };
+
+function ruleOutCopyStep(backupId: string, backupHosts: string, diffCommands: readonly string[]): Step {
+  return {
+    title: `make sure that backup ${backupId} is not from a copy of this cluster, such as a copied VM`,
+    commands: diffCommands,
+    answer: 'the keys that differ; `get --put` restores single ones',
+    notes: [backupHosts, 'if it is from a copy, do not go back to it: give the copy a name of its own, and accept this cluster'],
+    decision: true,
+  };
+}
 
 /** `diff` has no `--revision`, so a point in the change log is exported first. */
 function diffCommandsOf({ backupId, args }: NewestPoint, { warden }: AdviceFacts): string[] {

@@ -1,6 +1,8 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { isAnnounced } from '../../catalog/generations/announcements.ts';
+import { dataLossOf } from '../../catalog/generations/emptied.ts';
+import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
@@ -47,7 +49,9 @@ export async function findWritesLeftBehind(
       // Compaction often prevents the comparison with the cluster's own backups.
       if (lacking.certainty === 'unknown' && isOwn(backup, catalog, view)) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
-      return [{ code: 'writes-left-behind', subject: backup.id, measured, newerData: newestPointAfter(backup, stored.segments) }];
+      const newerData = newestPointAfter(backup, stored.segments);
+      const backupHosts = mayBeFromCopy(backup, catalog, view) ? describeHosts(catalog, backup.manifest.clusterId) : undefined;
+      return [{ code: 'writes-left-behind', subject: backup.id, measured, newerData, backupHosts }];
     });
   });
 }
@@ -79,6 +83,12 @@ export async function checkForRollback(checkContext: CheckContext): Promise<Chec
   if (findings.length > 0) return [reportOf('backups', { measured: 'compared with the cluster', findings, gaps: [] })];
   state.compared = current;
   return [];
+}
+
+/** A copied VM has the cluster ID of its original. So has an emptied cluster, but it has no data that a recovery could destroy. */
+function mayBeFromCopy({ manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
+  const isEmptied = dataLossOf(catalog, catalog.backups.at(-1)) !== undefined;
+  return manifest.clusterId === hex(view.clusterId) && !isEmptied;
 }
 
 function isOwn({ generationId, manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {

@@ -234,7 +234,7 @@ export const BACKUP_FINDINGS = {
     title: 'the stores have writes that the cluster may have lost',
     why: 'The members were rolled back, emptied or restored from older data, and clients work with that state. Unless the cluster was emptied, its next backup becomes `latest`, although an earlier one has those writes.',
     ...actWithNote(
-      'Go back to the backup that `etcd-warden doctor` names, or copy its keys with `get --put`.',
+      'Run `etcd-warden doctor`, which names the backup. Unless a copied VM took it, go back to it, or copy its keys with `get --put`.',
       'To give those writes up, run `etcd-warden accept-cluster`.',
     ),
   },

@@ -1,6 +1,7 @@
 // @programs etcd-3.6
 /** What `doctor`, `accept-cluster`, `restore` and `member replace` say about writes that the kept history lacks. */
 import { cpSync, renameSync, rmSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
@@ -41,6 +42,10 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
   const status = await runInProcess(['status', ...both]);
   expect(status.code).toBe(1);
   expect(status.stdout).toMatch(new RegExp(`MAY HAVE LOST.*etcd-warden (recover|restore) ${id}`, 's'));
+  // The stores would look the same if a copied VM had taken that backup.
+  expect(status.stdout).toMatch(
+    new RegExp(`1\\. make sure that backup ${id}.*host ${hostname()} took ${id}.*etcd-warden diff.*\\n2\\. `, 's'),
+  );
   {
     const off = { schedule: 'off' };
     const schedules = { doctor: { schedule: '*/15 * * * *' }, backup: off, verify: off, drill: off, maintenance: { enabled: false } };
