@@ -1,11 +1,17 @@
-/** Finds all candidates from which lost data could be recovered, and determines the newest. */
+/**
+ * Finds all candidates from which lost data could be recovered, and determines the newest.
+ *
+ * For example, m1 and m2 are lost, and m3 still runs at revision 900. The store has backup B at revision 700, and a change
+ * log up to 880. All three are candidates, and m3 is the newest. If a recovery has superseded the cluster of m3, m3 is
+ * listed as unfit, whatever its revision.
+ */
 import { restoreRecordsIn } from '../../catalog/generations/announcements.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { asError } from '../../errors.ts';
 import { probeEndpoints } from '../../etcd/cluster/address-probes.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { type PortState, probePort } from '../../etcd/cluster/port-state.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
@@ -40,22 +46,30 @@ export interface SourceSearch {
   readonly instances?: readonly EtcdInstance[] | undefined;
 }
 
+interface RunningMembers {
+  readonly view?: ClusterView;
+  /** Why a member may be running although there is no view. */
+  readonly unknown?: string;
+}
+
 const ENDPOINT_TIMEOUT_MS = 2_500;
 const PROBE_TIMEOUT_MS = 10_000;
 
 /** @returns undefined while the cluster has quorum: nothing is lost then, and a restore is a deliberate rollback */
 export async function findNewestData(search: SourceSearch, signal: AbortSignal): Promise<RankedSources | undefined> {
   const { catalog, elsewhere = [] } = search;
-  const { view, unknown } =
-    search.view === undefined ? await probeRunningMembers(search, signal) : { view: search.view, unknown: undefined };
+  const { view, unknown } = await probeRunningMembers(search, signal);
   if (view?.quorum === true) return undefined;
+
+  // Collect the candidates.
   const segments = catalog === undefined ? [] : await search.segments();
   const members = view === undefined ? [] : survivorsIn(view);
   const { locations, running } = await locateDisks(search, view, signal);
-  const found = await Promise.all(locations.map((location) => inspectDisk(location, signal)));
-  const disks: DataSource[] = [];
-  for (const disk of found) if (disk !== undefined) disks.push(withDefaultIdChecked((await search.checkDisk?.(disk)) ?? disk, catalog));
-  const sources = [...mergeSources(members, disks), ...elsewhere, ...(catalog === undefined ? [] : storedSources(catalog, segments))];
+  const disks = await inspectDisks(locations, search, signal);
+  const stored = catalog === undefined ? [] : storedSources(catalog, segments);
+  const sources = [...mergeSources(members, disks), ...elsewhere, ...stored];
+
+  // Rank them, with what the stores know about restores and recoveries.
   const restores = restoreRecordsIn(catalog?.everyRestore ?? catalog?.facts ?? []);
   const records = catalog === undefined ? [] : successionsOf(catalog);
   const restored = new Set([...restores.map(({ clusterId }) => clusterId), ...clusterIdsIn(records)]);
@@ -63,34 +77,52 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
     sources.map((source) => withSuccessionChecked(source, records)),
     restored,
   );
-  const isMissed = search.access !== undefined && view === undefined && running !== undefined;
-  const reason = unknown ?? (isMissed ? `${running} is running on this host, but not at ${search.access.endpoints.join(', ')}` : undefined);
+
+  const reason = unknown ?? describeMissedMember(search, view, running);
   return reason === undefined ? ranked : { ...ranked, unknown: reason };
 }
 
-/** A member of the old cluster may have the latest writes, but they are not those of the cluster that counts. */
+/** Reports a member that runs on this host although the endpoints led to none. It may have newer data. */
+function describeMissedMember({ access }: SourceSearch, view: ClusterView | undefined, running: string | undefined): string | undefined {
+  if (access === undefined || view !== undefined || running === undefined) return undefined;
+  return `${running} is running on this host, but not at ${access.endpoints.join(', ')}`;
+}
+
+async function inspectDisks(locations: readonly DiskLocation[], search: SourceSearch, signal: AbortSignal): Promise<DataSource[]> {
+  const found = await Promise.all(locations.map((location) => inspectDisk(location, signal)));
+  const disks: DataSource[] = [];
+  for (const disk of found) {
+    if (disk === undefined) continue;
+    const checked = (await search.checkDisk?.(disk)) ?? disk;
+    disks.push(withDefaultIdChecked(checked, search.catalog));
+  }
+  return disks;
+}
+
+/** Marks a member of a superseded cluster as unfit. It may have the latest writes, but not those of the cluster that counts. */
 function withSuccessionChecked(source: DataSource, records: readonly Succession[]): DataSource {
   const { kind, clusterId, doubts } = source;
-  const winner = clusterId === undefined || kind === 'backup' || kind === 'changes' ? undefined : supersededBy(records, clusterId);
+  const isStored = kind === 'backup' || kind === 'changes';
+  if (isStored || clusterId === undefined) return source;
+  const winner = supersededBy(records, clusterId);
   if (winner === undefined) return source;
   return { ...source, doubts: [...doubts, `its cluster ${clusterId} is superseded by cluster ${winner}`], unfit: true };
 }
 
-/** Every etcd with default settings has the same cluster ID, so only the member name shows a different one. */
+/** Marks the disk of another etcd as unfit. Every etcd with default settings has the same cluster ID, so the member name decides. */
 function withDefaultIdChecked(disk: DataSource, catalog: Catalog | undefined): DataSource {
-  const names = (catalog?.backups ?? []).flatMap(
-    ({ manifest }) => (manifest.clusterId === DEFAULT_CLUSTER_ID && manifest.member?.name) || [],
-  );
-  if (disk.clusterId !== DEFAULT_CLUSTER_ID || names.length === 0 || names.includes(disk.name)) return disk;
+  if (disk.clusterId !== DEFAULT_CLUSTER_ID) return disk;
+  const backups = (catalog?.backups ?? []).filter(({ manifest }) => manifest.clusterId === DEFAULT_CLUSTER_ID);
+  const names = backups.map(({ manifest }) => manifest.member?.name ?? '').filter((name) => name !== '');
+  if (names.length === 0 || names.includes(disk.name)) return disk;
   const doubt = `its cluster ID is that of every etcd with default settings, and no backup is from a member called ${disk.name}`;
   return { ...disk, doubts: [...disk.doubts, doubt], unfit: true, foreign: true };
 }
 
-/** Only a refused connection shows that no member runs at an endpoint. */
-async function probeRunningMembers(
-  { access, isAssumed, catalog }: SourceSearch,
-  signal: AbortSignal,
-): Promise<{ readonly view?: ClusterView; readonly unknown?: string }> {
+/** Probes which members still run, unless the caller has done so. */
+async function probeRunningMembers(search: SourceSearch, signal: AbortSignal): Promise<RunningMembers> {
+  const { access, isAssumed, catalog } = search;
+  if (search.view !== undefined) return { view: search.view };
   if (access === undefined) return {};
   const unneeded = new AbortController();
   const probe = async (): Promise<ClusterView | Error> => {
@@ -112,15 +144,12 @@ async function probeRunningMembers(
   ]);
   if (responding.length === 0) {
     unneeded.abort();
-    const reasons = access.endpoints.flatMap((endpoint, index) =>
-      ports[index] === 'refused'
-        ? []
-        : `${endpoint} ${ports[index] === 'open' ? 'accepts connections, but did not report its status' : 'cannot be reached from this host'}`,
-    );
+    const reasons = access.endpoints.flatMap((endpoint, index) => describeUnresponsive(endpoint, ports[index]!) ?? []);
     return reasons.length === 0 ? {} : { unknown: reasons.join('; ') };
   }
   const clusterIds = catalog === undefined ? [] : clusterIdsOf(catalog);
-  if (isAssumed === true && clusterIds.length > 0 && !responding.some(({ clusterId }) => clusterIds.includes(hex(clusterId))))
+  const isOtherCluster = clusterIds.length > 0 && !responding.some(({ clusterId }) => clusterIds.includes(hex(clusterId)));
+  if (isAssumed === true && isOtherCluster)
     return { unknown: `${access.endpoints.join(', ')} belongs to a different cluster, and --endpoints names no other` };
   const view = await (probing ?? probe());
   signal.throwIfAborted();
@@ -129,6 +158,14 @@ async function probeRunningMembers(
   return { view: await confirmQuorum(access, view, signal) };
 }
 
+/** Says why a member may still run at this endpoint. Only a refused connection shows that none does. */
+function describeUnresponsive(endpoint: string, port: PortState): string | undefined {
+  if (port === 'refused') return undefined;
+  if (port === 'open') return `${endpoint} accepts connections, but did not report its status`;
+  return `${endpoint} cannot be reached from this host`;
+}
+
+/** Finds the cluster's data directories on this host, and the label of a member that runs here. */
 async function locateDisks(
   { dataDir, walDir, catalog, access, instances: listed }: SourceSearch,
   view: ClusterView | undefined,
@@ -147,18 +184,27 @@ async function locateDisks(
   };
   const matches = await matchInstances(instances, wanted, signal);
   const running = matches.find(({ instance, isForeign }) => instance.pid !== undefined && !isForeign)?.instance.label;
-  const own = matches.flatMap(({ instance: { effective, next, conflict, pid } }) =>
-    // With an option, only running members add their directories.
-    dataDir !== undefined && pid === undefined ? [] : conflict === undefined || next === undefined ? [effective] : [effective, next],
-  );
-  const known = own.flatMap((launch) => (launch.dataDir === undefined ? [] : [{ dataDir: launch.dataDir, walDir: launch.walDir }]));
+  const own = matches.map(({ instance }) => instance);
+
   if (dataDir !== undefined) {
+    // Beside the directories that the operator has named, only those of running members count.
+    const inUse = own.filter(({ pid }) => pid !== undefined).flatMap(locationsOf);
     const named = await findDiskLocations(dataDir, walDir);
-    const withWal = named.map((each) => (walDir === undefined && known.find((other) => other.dataDir === each.dataDir)) || each);
-    const others = members.length === 0 ? [] : known.filter((other) => !named.some((each) => each.dataDir === other.dataDir));
-    return { locations: [...withWal, ...others], running };
+    const withWalOfMember = (location: DiskLocation): DiskLocation => inUse.find((used) => used.dataDir === location.dataDir) ?? location;
+    const withWal = walDir === undefined ? named.map(withWalOfMember) : named;
+    const unnamed = inUse.filter((used) => !named.some((location) => location.dataDir === used.dataDir));
+    return { locations: members.length === 0 ? withWal : [...withWal, ...unnamed], running };
   }
-  // A stopped etcd that a script starts leaves only its directory. Its cluster ID then decides.
-  const isUnclaimed = own.length === 0 && !instances.some(({ effective }) => effective.dataDir === USUAL_DATA_DIR);
-  return { locations: isUnclaimed ? [{ dataDir: USUAL_DATA_DIR, walDir }] : known, running };
+
+  // Try the usual directory: a stopped etcd that a script starts leaves no other trace. Its cluster ID then decides.
+  const isUsualDirectoryTaken = instances.some(({ effective }) => effective.dataDir === USUAL_DATA_DIR);
+  if (own.length === 0 && !isUsualDirectoryTaken) return { locations: [{ dataDir: USUAL_DATA_DIR, walDir }], running };
+  return { locations: own.flatMap(locationsOf), running };
+}
+
+/** Returns the directories that the instance uses, and those of its next start if its settings have changed since. */
+function locationsOf({ effective, next, conflict }: EtcdInstance): DiskLocation[] {
+  const willChange = conflict !== undefined && next !== undefined;
+  const launches = willChange ? [effective, next] : [effective];
+  return launches.flatMap(({ dataDir, walDir }) => (dataDir === undefined ? [] : [{ dataDir, walDir }]));
 }
