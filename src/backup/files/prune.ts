@@ -40,7 +40,7 @@ export async function pruneFilesOnlyStores(
     catalog.backups.findLast(({ id, copies, doubt }) => known.has(id) && doubt === undefined && copies.some(({ verified }) => verified))
       ?.timeMs ?? 0;
   const nowMs = now().getTime();
-  const graceMs = nowMs - config.daemon.sweepAgeMs;
+  const sweepBeforeMs = nowMs - config.daemon.sweepAgeMs;
   const isWanted = keptByRetention(
     catalog,
     stores.map(({ name }) => name),
@@ -49,7 +49,10 @@ export async function pruneFilesOnlyStores(
   );
   const isObsolete = (id: string): boolean => {
     const timeMs = timeOfId(id)!;
-    return !known.has(id) && timeMs < verifiedMs && (removed.has(id) || (timeMs < graceMs && !isWanted(id)));
+    const hasNewerVerifiedBackup = timeMs < verifiedMs;
+    if (known.has(id) || !hasNewerVerifiedBackup) return false;
+    if (removed.has(id)) return true;
+    return timeMs < sweepBeforeMs && !isWanted(id);
   };
   await withStores(config, filesOnlyStores, logger, async (opened) => {
     for (const store of opened) {
