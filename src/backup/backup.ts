@@ -1,4 +1,4 @@
-/** The entry points of a backup. They decide which clusters to back up; `phases/take-backup.ts` backs up one. */
+/** The entry points of a backup. They decide which clusters to back up; `take/take-backup.ts` backs up one. */
 import { backupsOfCluster } from '../catalog/generations/owner.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';

@@ -32,19 +32,20 @@ test('the example in cut.ts: a second step corrects the first, and a burst lower
   const percentOf = (bytes: number): number => Math.round((1000 * bytes) / QUOTA) / 10;
   const timeline = plans.map(({ second, state, action }) => {
     const { member, inUseBytes, expectedBytes, limitBytes, targetBytes } = pressureOf(state.members, state)!;
-    const sizes = [member.dbSize, inUseBytes, expectedBytes, limitBytes, targetBytes];
-    return [second, ...sizes.map(percentOf), actionText({ action })];
+    const [file, inUse, expected, limit, target] = [member.dbSize, inUseBytes, expectedBytes, limitBytes, targetBytes].map(percentOf);
+    return { second, file, inUse, expected, limit, target, action: actionText({ action }) };
   });
 
+  // Sizes are in percent of the quota.
   expect(timeline).toEqual([
-    [55, 75.5, 75.5, 3.2, 80, 72.5, undefined],
-    [104, 80.4, 80.4, 3.4, 80, 72.5, 'compact 896'],
-    [105, 80.5, 77.5, 3.4, 80, 72.5, 'compact 1411'],
-    [106, 80.5, 72.5, 3.4, 80, 72.5, undefined],
-    [127, 80.9, 80.9, 22.2, 72.2, 65.7, 'compact 3001'],
-    [128, 81.9, 66, 22.2, 72.2, 65.7, undefined],
-    [135, 81.9, 73, 27.5, 66.9, 61, 'compact 4226'],
-    [136, 81.9, 61.7, 27.5, 66.9, 61, undefined],
+    { second: 55, file: 75.5, inUse: 75.5, expected: 3.2, limit: 80, target: 72.5, action: undefined },
+    { second: 104, file: 80.4, inUse: 80.4, expected: 3.4, limit: 80, target: 72.5, action: 'compact 896' },
+    { second: 105, file: 80.5, inUse: 77.5, expected: 3.4, limit: 80, target: 72.5, action: 'compact 1411' },
+    { second: 106, file: 80.5, inUse: 72.5, expected: 3.4, limit: 80, target: 72.5, action: undefined },
+    { second: 127, file: 80.9, inUse: 80.9, expected: 22.2, limit: 72.2, target: 65.7, action: 'compact 3001' },
+    { second: 128, file: 81.9, inUse: 66, expected: 22.2, limit: 72.2, target: 65.7, action: undefined },
+    { second: 135, file: 81.9, inUse: 73, expected: 27.5, limit: 66.9, target: 61, action: 'compact 4226' },
+    { second: 136, file: 81.9, inUse: 61.7, expected: 27.5, limit: 66.9, target: 61, action: undefined },
   ]);
   expect(refusedSeconds).toBe(0);
 });
