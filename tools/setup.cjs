@@ -14,11 +14,12 @@ if (major < 18) {
 const path = require('node:path');
 const shadow = require('../bin/shadow.cjs');
 const { ensurePackages, PINNED_NODE, ROOT } = require('./setup/packages.cjs');
+const { checkPrerequisites } = require('./setup/prerequisites.cjs');
 const { ensurePrograms } = require('./setup/programs.cjs');
 const { log } = require('./setup/support.cjs');
 const { MODES, PROGRAMS } = require('./setup/table.cjs');
 
-const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROGRAM ...] [--s3] [--then FILE [ARGUMENTS]]
+const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROGRAM ...] [--s3] [--check] [--then FILE [ARGUMENTS]]
 
   unit    the locked packages and the pinned Node
   demo    the same, and one etcd; with --s3 VersityGW too
@@ -30,6 +31,7 @@ const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROG
 
   PROGRAM is one of ${Object.keys(PROGRAMS).join(', ')}
 
+  --check only report what this host lacks for the setup
   --then  run FILE with the pinned Node after setup; --s3 among its arguments also applies to setup
 
 Setup searches the directories in ETCD_WARDEN_TOOLS, PATH and the cache. It builds or unpacks missing binaries into the cache.`;
@@ -38,7 +40,7 @@ async function main(args) {
   const started = Date.now();
   const then = args.indexOf('--then');
   const setupArgs = then === -1 ? args : args.slice(0, then);
-  const names = setupArgs.filter((arg) => arg !== '--s3');
+  const names = setupArgs.filter((arg) => arg !== '--s3' && arg !== '--check');
   if (names.length === 0) names.push('test');
   const known = names.every((name) => Object.hasOwn(PROGRAMS, name) || (Object.hasOwn(MODES, name) && names.length === 1));
   if (!known) {
@@ -47,6 +49,8 @@ async function main(args) {
     return;
   }
   const wanted = names.flatMap((name) => MODES[name] || name).concat(args.includes('--s3') ? ['versitygw'] : []);
+  await checkPrerequisites(wanted);
+  if (setupArgs.includes('--check')) return;
   // These steps could overlap, but npm is the most likely to fail on a first run, and should fail before minutes are spent on builds.
   const installed = await ensurePackages();
   const changed = (await ensurePrograms(wanted)) || installed;

@@ -90,6 +90,32 @@ describe('setup', () => {
     expect(find('3.5.99')).toBeNull();
   });
 
+  test('the demo does not use an etcd older than 3.4', () => {
+    fakeEtcd(join(home, 'old'), '3.3.25');
+    const script = "process.stdout.write(String(require('./find.cjs').find('etcd-any')))";
+    const env = environment({ PATH: join(home, 'old') });
+    expect(execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env, encoding: 'utf8' })).toBe('undefined');
+  });
+
+  test('without Go and apt, says how to install Go before anything is installed', () => {
+    // Go is also found outside PATH.
+    const script = `require('./make.cjs').findGo = () => undefined;
+      require('./prerequisites.cjs').checkPrerequisites(['etcd-3.6']).catch((error) => console.log(error.message))`;
+    const output = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({ PATH: home }), encoding: 'utf8' });
+    expect(output).toMatch(/^Go is needed to build etcd-3.6, .*dnf install golang/s);
+  });
+
+  test.skipIf(!existsSync('/usr/bin/apt-get'))('finds Go in the apt sources of another distribution, beside a broken source', () => {
+    const entries = ['1.9', '1.22', '1.18'].map((version) => `Package: golang-${version}-go\nVersion: 1\nArchitecture: all\n`);
+    mkdirSync(join(home, 'ubuntu'));
+    writeFileSync(join(home, 'ubuntu/Packages'), entries.join('\n'));
+    writeFileSync(join(home, 'sources.list'), ['ubuntu', 'gone'].map((name) => `deb [trusted=yes] file:${home}/${name} ./\n`).join(''));
+    writeFileSync(join(home, 'apt.conf'), `Dir::Etc "${home}";\n`);
+    const script = "require('./make.cjs').findGoPackage().then(({ name }) => console.log(name))";
+    const env = environment({ APT_CONFIG: join(home, 'apt.conf'), PATH: '/usr/bin:/bin' });
+    expect(execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env, encoding: 'utf8', stdio: 'pipe' })).toBe('golang-1.22-go\n');
+  });
+
   test('without micromamba, says what to install for a store from conda-forge', () => {
     const { code, stderr } = runSetup(['garage'], { PATH: home });
     expect(code).toBe(1);

@@ -47,12 +47,13 @@ function findFirst(name, from, directories, oldest) {
 
 /** Returns the commands of a tool if all of them are in the directory, run, and have the required minor version. */
 function probeDirectory(name, directory) {
-  const { commands, minor } = PROGRAMS[name];
+  const { commands, minor, oldest } = PROGRAMS[name];
   const files = commands.map((command) => path.join(directory, command));
   if (!files.every((file) => fs.existsSync(file))) return undefined;
   const versioned = commands.filter((command) => VERSION[command] !== null);
   const versions = versioned.map((command) => probeVersion(path.join(directory, command), VERSION[command]));
   if (versions.some((version) => version === undefined || (minor && !version.startsWith(`${minor}.`)))) return undefined;
+  if (versions.some((version) => olderThan(version, oldest))) return undefined;
   return { version: versions[0], paths: Object.fromEntries(commands.map((command, index) => [command, files[index]])) };
 }
 

@@ -2,6 +2,7 @@
 const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
+const { listPackageNames, prepareDebianLists, prepareHostLists, unpackDebian } = require('./apt.cjs');
 const { cacheFolder, GO_MODULES, moduleOf, olderThan, pinnedVersion, probeVersion } = require('./find.cjs');
 const { createAtomically, run, step, withLock } = require('./support.cjs');
 const { PROGRAMS } = require('./table.cjs');
@@ -62,100 +63,28 @@ const goDirectory = () => path.join(cacheFolder(), 'tools', 'golang-debian');
 async function unpackGo() {
   await withLock(`${goDirectory()}.lock`, async () => {
     if (findCachedGo()) return;
-    const newest = { matching: /^golang-1\.(2[1-9]|[3-9]\d)-go$/, with: (name) => [name, name.replace(/-go$/, '-src')] };
-    await step('go: unpacking the Debian package', () =>
-      createAtomically(goDirectory(), (directory) => unpackDebian({ newest }, directory)),
-    );
+    const { name, lists } = await findGoPackage();
+    const packages = [name, name.replace(/-go$/, '-src')];
+    await step(`go: unpacking ${name}`, () => createAtomically(goDirectory(), (directory) => unpackDebian({ packages }, lists, directory)));
   });
   return findGo();
+}
+
+/** Returns the newest usable Go of the host's sources. Debian 12 has one only in its backports. */
+async function findGoPackage() {
+  for (const prepare of [prepareHostLists, prepareDebianLists]) {
+    const lists = await prepare();
+    const versions = (await listPackageNames('golang-1.', lists)).flatMap((name) => /^golang-(1\.\d+)-go$/.exec(name)?.[1] ?? []);
+    const newest = versions.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).pop();
+    if (newest !== undefined && !olderThan(newest, OLDEST_GO)) return { name: `golang-${newest}-go`, lists };
+  }
+  throw new Error(`the sources of apt have no Go ${OLDEST_GO} or newer`);
 }
 
 function findCachedGo() {
   const lib = path.join(goDirectory(), 'usr/lib');
   const name = fs.existsSync(lib) && fs.readdirSync(lib).find((each) => each.startsWith('go-1.'));
   return name ? path.join(lib, name, 'bin') : undefined;
-}
-
-/**
- * Unpacks Debian packages into a directory, which needs no privileges and installs nothing. Unavailable libraries are
- * ignored, because most hosts already have them.
- */
-async function unpackDebian({ packages, newest, libraries = [], librariesOf, suite }, directory) {
-  const lists = await prepareAptLists(suite);
-  let wanted = packages;
-  if (newest) {
-    const names = (await apt('apt-cache', [...lists, 'pkgnames', 'golang-1.'])).split('\n').filter((name) => newest.matching.test(name));
-    if (names.length === 0) throw new Error('the Debian package lists contain no matching package');
-    wanted = newest.with(names.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).pop());
-  }
-  const downloads = path.join(directory, 'downloads');
-  fs.mkdirSync(downloads);
-  if (librariesOf) wanted = wanted.concat(await resolveLibraries(librariesOf, lists));
-  await apt('apt-get', [...lists, 'download', ...wanted], { cwd: downloads });
-  for (const library of libraries) await apt('apt-get', [...lists, 'download', library], { cwd: downloads }).catch(() => undefined);
-  for (const file of fs.readdirSync(downloads)) await run('dpkg-deb', ['-x', path.join(downloads, file), directory]);
-  fs.rmSync(downloads, { recursive: true });
-}
-
-/** Downloads packages with everything that they need on an empty system. */
-async function downloadWithDependencies(packages, suite, directory) {
-  const lists = await prepareAptLists(suite);
-  const plan = await apt('apt-get', [...lists, 'install', '--simulate', '--no-install-recommends', ...packages]);
-  await apt('apt-get', [...lists, 'download', ...[...plan.matchAll(/^Inst (\S+)/gm)].map(([, name]) => name)], { cwd: directory });
-}
-
-/**
- * Returns the libraries and fonts of a package that has too many to list. The host's C library is kept, because the
- * host's loader works with no other.
- */
-async function resolveLibraries(name, lists) {
-  const direct = [...(await apt('apt-cache', [...lists, 'depends', '--important', name])).matchAll(/^ *Depends: (lib\S+)/gm)];
-  const plan = await apt('apt-get', [
-    ...lists,
-    'install',
-    '--simulate',
-    '--no-install-recommends',
-    ...direct.map(([, library]) => library),
-  ]);
-  return [...plan.matchAll(/^Inst ((?:lib|fonts-)\S+)/gm)].map(([, library]) => library).filter((library) => library !== 'libc6');
-}
-
-/**
- * Returns the apt options for package lists in our cache. These lists need no root privileges, and may be for a
- * different suite than the host's. They are refreshed after an hour.
- */
-async function prepareAptLists(suite) {
-  const found = /^'(\S+\/debian)\/dists\/([a-z]+)\/InRelease'/m.exec(await apt('apt-get', ['update', '--print-uris']));
-  if (found === null) throw new Error('apt has no Debian mirror in its sources');
-  const [, mirror, codename] = found;
-  const suites = suite ? [suite] : [codename, `${codename}-backports`];
-  const home = path.join(cacheFolder(), 'apt', suites.join('+'));
-  const options = [
-    `Dir::Etc::SourceList=${home}/sources.list`,
-    'Dir::Etc::SourceParts=/dev/null',
-    // The host's apt pins would exclude backports.
-    'Dir::Etc::PreferencesParts=/dev/null',
-    `Dir::State=${home}/state`,
-    'Dir::State::status=/dev/null',
-    `Dir::Cache=${home}/cache`,
-    'Acquire::Languages=none',
-    'APT::Sandbox::User=',
-  ].flatMap((option) => ['-o', option]);
-  await withLock(`${home}.lock`, async () => {
-    const fetched = path.join(home, 'fetched');
-    if (Date.now() - (fs.statSync(fetched, { throwIfNoEntry: false })?.mtimeMs ?? 0) < 3_600_000) return;
-    for (const directory of ['state/lists/partial', 'cache/archives/partial'])
-      fs.mkdirSync(path.join(home, directory), { recursive: true });
-    const keys = '/usr/share/keyrings/debian-archive-keyring.gpg';
-    fs.writeFileSync(path.join(home, 'sources.list'), suites.map((each) => `deb [signed-by=${keys}] ${mirror} ${each} main\n`).join(''));
-    await apt('apt-get', [...options, 'update']);
-    fs.writeFileSync(fetched, '');
-  });
-  return options;
-}
-
-function apt(command, args, options = {}) {
-  return run(command, args, { ...options, env: { ...process.env, LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' } });
 }
 
 /** The directory is renamed to `finalDirectory` afterwards, and some binaries find their libraries by an absolute path. */
@@ -167,4 +96,4 @@ async function installFromConda({ name, version }, directory, finalDirectory) {
   await run('micromamba', ['create', ...options, '--relocate-prefix', finalDirectory, `${name}==${version}`]);
 }
 
-module.exports = { buildWithGo, copyFromGoModule, downloadWithDependencies, installFromConda, unpackDebian };
+module.exports = { buildWithGo, copyFromGoModule, findGo, findGoPackage, installFromConda, OLDEST_GO };

@@ -2,7 +2,8 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { cachedToolDirectory, find, probeDirectory, manifestFile, readManifest, usable, writeManifest } = require('./find.cjs');
-const { buildWithGo, copyFromGoModule, installFromConda, unpackDebian } = require('./make.cjs');
+const { prepareDebianLists, prepareHostLists, unpackDebian } = require('./apt.cjs');
+const { buildWithGo, copyFromGoModule, installFromConda } = require('./make.cjs');
 const { makeRootFileSystem } = require('./root-file-system.cjs');
 const { plainError, createAtomically, log, step, withLock } = require('./support.cjs');
 const { PROGRAMS } = require('./table.cjs');
@@ -11,14 +12,19 @@ const { PROGRAMS } = require('./table.cjs');
 const DEMO_ETCDS = ['etcd-3.6', 'etcd-3.7', 'etcd-3.5', 'etcd-any', 'etcd-3.4'];
 const FASTEST_BUILD = 'etcd-3.7';
 
+/** Returns the binaries that no earlier setup has recorded. */
+function listUnrecorded(wanted) {
+  const known = readManifest();
+  const oneEtcd = () => DEMO_ETCDS.find((each) => usable(known[each])) || DEMO_ETCDS.find((each) => find(each)) || 'etcd-any';
+  return wanted.map((name) => (name === 'one-etcd' ? oneEtcd() : name)).filter((name) => !usable(known[name]));
+}
+
 /**
  * Finds or builds every binary, and records its path immediately, because other processes may be waiting for it.
  * @returns whether anything was missing
  */
 async function ensurePrograms(wanted) {
-  const known = readManifest();
-  const oneEtcd = () => DEMO_ETCDS.find((each) => usable(known[each])) || DEMO_ETCDS.find((each) => find(each)) || 'etcd-any';
-  const missing = wanted.map((name) => (name === 'one-etcd' ? oneEtcd() : name)).filter((name) => !usable(known[name]));
+  const missing = listUnrecorded(wanted);
   if (missing.length === 0) return false;
   const failures = [];
   const get = async (names) => {
@@ -46,7 +52,7 @@ async function make(name) {
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
     goFiles && ['with Go', (partial) => copyFromGoModule(name, partial)],
-    debian && ['from Debian', (partial) => fromDebian(name, partial)],
+    debian && ['with apt', (partial) => fromDebian(name, partial)],
     conda && ['from conda-forge', (partial) => installFromConda(conda, partial, directory)],
     rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(name, rootFileSystem, partial)],
     name === 'etcd-any' && ['with Go', (partial) => buildWithGo(FASTEST_BUILD, partial)],
@@ -68,8 +74,9 @@ async function make(name) {
 }
 
 async function fromDebian(name, directory) {
-  const { commands, debian, libraries, librariesOf, starts, suite, paths, within = [] } = PROGRAMS[name];
-  await unpackDebian({ packages: debian, libraries, librariesOf, suite }, directory);
+  const { commands, debian, libraries, librariesOf, starts, suite, hostSources, paths, within = [] } = PROGRAMS[name];
+  const lists = hostSources ? await prepareHostLists() : await prepareDebianLists(suite);
+  await unpackDebian({ packages: debian, libraries, librariesOf }, lists, directory);
   // Debian 12 still ships some commands in /bin, where the wrapper scripts below are written.
   for (const command of commands)
     for (const source of ['bin', ...within].map((each) => path.join(directory, each, command)).filter(fs.existsSync)) {
@@ -93,4 +100,4 @@ async function fromDebian(name, directory) {
   }
 }
 
-module.exports = { ensurePrograms };
+module.exports = { ensurePrograms, listUnrecorded };

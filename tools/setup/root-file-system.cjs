@@ -3,7 +3,7 @@
 // privileges and takes seconds. This file does the little that their maintainer scripts would do.
 const fs = require('node:fs');
 const path = require('node:path');
-const { downloadWithDependencies } = require('./make.cjs');
+const { downloadWithDependencies } = require('./apt.cjs');
 const { run } = require('./support.cjs');
 
 const MERGED_INTO_USR = ['bin', 'sbin', 'lib', 'lib64'];

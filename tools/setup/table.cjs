@@ -49,8 +49,14 @@ const PROGRAMS = {
     install: 'etcd 3.4',
   },
   ...Object.fromEntries(['3.5', '3.6', '3.7', '3.8'].map((minor) => [`etcd-${minor}`, etcd(minor)])),
-  // The demo can use the distribution's etcd.
-  'etcd-any': { commands: ['etcd', 'etcdctl'], debian: ['etcd-server', 'etcd-client'], install: `${GO} etcd` },
+  // The demo can use the distribution's etcd. Ubuntu 22.04 has 3.3, so one is built there.
+  'etcd-any': {
+    commands: ['etcd', 'etcdctl'],
+    oldest: '3.4',
+    hostSources: true,
+    debian: ['etcd-server', 'etcd-client'],
+    install: `${GO} etcd`,
+  },
   versitygw: { commands: ['versitygw'], go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' }, install: `${GO} VersityGW` },
   seaweedfs: { commands: ['weed'], go: { weed: 'github.com/seaweedfs/seaweedfs/weed' }, install: 'Go 1.26 or newer, or SeaweedFS' },
   minio: conda('minio', 'minio-server', '2025.01.20.14.49.07'),
