@@ -1,8 +1,11 @@
 /** Makes one HTTP request to a configured URL. Errors name only the host, because the path often contains a secret. */
-import type { IncomingMessage } from 'node:http';
+import { once } from 'node:events';
+import type { Agent, IncomingMessage, request as httpRequest } from 'node:http';
+import type { Socket } from 'node:net';
 import { asError, WardenError } from '../errors.ts';
-import { proxyEnvFor } from '../util/net/proxy.ts';
-import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../util/net/ca-certificates.ts';
+import { networkEnvironment } from '../util/net/environment.ts';
+import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
+import { ALLOW_PARTIAL_CHAIN, expireSystemCas, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { certificateFaultOf } from '../util/net/tls-faults.ts';
 import { TransientFailure } from './retry.ts';
@@ -39,8 +42,7 @@ export async function post(message: OutgoingRequest, signal: AbortSignal): Promi
       reply = await requestOnce(at, message, limited);
     } catch (error) {
       signal.throwIfAborted();
-      if (isTimeUp(limited)) throw new TransientFailure('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
-      throw connectionError(first.host, error);
+      throw explainFailure(first, error, limited);
     }
     if (reply.status < 300 || reply.status > 399) return reply;
     const { location } = reply.headers;
@@ -53,6 +55,29 @@ export async function post(message: OutgoingRequest, signal: AbortSignal): Promi
     next.username = first.username;
     next.password = first.password;
     at = next;
+  }
+}
+
+/**
+ * Connects as {@link post} does, but sends no request. For plain HTTP through a proxy, it therefore reaches only the proxy.
+ * @throws WardenError `failed`, `timeout`, and the signal's reason
+ */
+export async function testConnection(address: string, signal: AbortSignal): Promise<void> {
+  const limited = abortAfter(TIMEOUT_MS, signal);
+  const url = new URL(address);
+  const { request, agent } = await openClient(url);
+  // Node sends the headers only with the first write. The listener takes the error that `destroy` causes.
+  const outgoing = request(url.origin, { agent }).on('error', () => undefined);
+  try {
+    const [socket] = (await once(outgoing, 'socket', { signal: limited })) as [Socket & { readonly authorized?: boolean }];
+    if (socket.authorized === false) await once(socket, 'secureConnect', { signal: limited });
+    else if (socket.connecting) await once(socket, 'connect', { signal: limited });
+  } catch (error) {
+    signal.throwIfAborted();
+    throw explainFailure(url, error, limited);
+  } finally {
+    outgoing.destroy();
+    agent.destroy();
   }
 }
 
@@ -70,24 +95,35 @@ function parseRetryAfter(value = ''): number | undefined {
   return ms > 0 ? ms : undefined;
 }
 
-function connectionError(host: string, error: unknown): WardenError {
+/** After a rejected certificate, it also lets the next attempt use the current CAs. */
+function explainFailure(url: URL, error: unknown, limited: AbortSignal): WardenError {
+  const { host } = url;
+  const proxy = URL.parse(proxyUrlFor(url, networkEnvironment()) ?? '')?.origin;
+  const route = proxy === undefined ? '' : ` through the proxy ${proxy}`;
+  if (isTimeUp(limited)) return new TransientFailure('timeout', `${host} did not respond${route} within ${TIMEOUT_MS / 1000} s`);
   const code = (error as NodeJS.ErrnoException).code ?? asError(error).name;
   const fault = certificateFaultOf(code, 'the environment variable NODE_EXTRA_CA_CERTS, or add it to the CAs of this host');
-  if (fault === undefined) return new TransientFailure('failed', `${host} is unreachable: ${code}`);
+  if (fault === undefined) return new TransientFailure('failed', `${host} is unreachable${route}: ${code}`);
+  expireSystemCas();
   return new WardenError('failed', `TLS connection to ${host} failed: ${fault.reason} (${code})`, { hint: fault.hint });
 }
 
 /** Avoids `fetch`, because its connection pool would stay in the daemon's memory. */
+async function openClient(url: URL): Promise<{ readonly request: typeof httpRequest; readonly agent: Agent }> {
+  const secure = url.protocol === 'https:';
+  if (secure) trustSystemCas();
+  const client = secure ? await import('node:https') : await import('node:http');
+  const agent = new client.Agent({ ...ALLOW_PARTIAL_CHAIN, proxyEnv: proxyEnvFor(url.href, networkEnvironment()) });
+  return { request: client.request, agent };
+}
+
 async function requestOnce(
   url: URL,
   { body, token, maxReplyLength = MAX_REPLY_LENGTH }: OutgoingRequest,
   signal: AbortSignal,
 ): Promise<Reply> {
-  const secure = url.protocol === 'https:';
-  if (secure) trustSystemCas();
-  const { request, Agent } = secure ? await import('node:https') : await import('node:http');
+  const { request, agent } = await openClient(url);
   const text = body === undefined ? undefined : JSON.stringify(body);
-  const agent = new Agent({ ...ALLOW_PARTIAL_CHAIN, proxyEnv: proxyEnvFor(url.href, process.env) });
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const outgoing = request(url, {
     agent,

@@ -9,6 +9,7 @@ import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { sudoHintFor } from '../util/permission.ts';
 import { readBudget } from './read/budget.ts';
+import { isProxyBorrowed, networkEnvironment } from '../util/net/environment.ts';
 
 /** Reads must leave connections for the other calls, whose timeout runs while they wait for one. */
 const SOCKETS_BESIDE_READS = 8;
@@ -34,7 +35,7 @@ export function agentOptions({ proxy }: ObjectStoreConfig, endpoint: string | un
   return {
     keepAlive: true,
     maxSockets: readBudget().requests + SOCKETS_BESIDE_READS,
-    proxyEnv: proxy === undefined ? proxyEnvFor(endpoint, process.env) : { HTTP_PROXY: proxy, HTTPS_PROXY: proxy },
+    proxyEnv: proxy === undefined ? proxyEnvFor(endpoint, networkEnvironment()) : { HTTP_PROXY: proxy, HTTPS_PROXY: proxy },
     ...ALLOW_PARTIAL_CHAIN,
     ...(ca === undefined ? {} : { ca }),
   };
@@ -49,11 +50,12 @@ export interface Route {
   readonly hasResponded: boolean;
 }
 
-export function routeOf(config: Pick<ObjectStoreConfig, 'proxy'>, endpoint: URL, hasResponded: boolean, env = process.env): Route {
+export function routeOf(config: Pick<ObjectStoreConfig, 'proxy'>, endpoint: URL, hasResponded: boolean, env = networkEnvironment()): Route {
   const isOfStore = config.proxy !== undefined;
   const origin = URL.parse(config.proxy ?? proxyUrlFor(endpoint, env) ?? '')?.origin;
   const variable = endpoint.protocol === 'http:' ? 'HTTP_PROXY' : 'HTTPS_PROXY';
-  const setting = isOfStore ? '`proxy` of this store' : variable;
+  const ofEnvironment = isProxyBorrowed() ? `the service's ${variable} (docs/install.md#proxy-and-private-ca)` : variable;
+  const setting = isOfStore ? '`proxy` of this store' : ofEnvironment;
   return { endpoint, proxy: origin === undefined ? undefined : { origin, setting, isOfStore }, hasResponded };
 }
 
@@ -102,7 +104,7 @@ export interface CaBundle {
 export function readCaFile({ caFile }: ObjectStoreConfig, bundle?: CaBundle): string | undefined {
   if (caFile !== undefined) return readBundle({ from: 'caFile', path: caFile });
   // The AWS CLI and the Azure CLI both read this variable. It is also set for other tools, so it may name a directory.
-  const shared = process.env['REQUESTS_CA_BUNDLE'];
+  const shared = networkEnvironment()['REQUESTS_CA_BUNDLE'];
   const own = bundle === undefined ? (shared ? readPemCertificates(shared).join('\n') : '') : readBundle(bundle);
   return own === '' ? undefined : withSystemCas(own);
 }

@@ -11,6 +11,7 @@ import { BUILD_ID } from './build-id.ts';
 import { environmentOverIpc, inheritedEnvironment } from './environment.ts';
 import { NO_CLUSTER, type JobKind, type JobRequest } from './registry.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
+import { networkEnvironment } from '../../util/net/environment.ts';
 
 export interface ChildOptions {
   readonly job: JobRequest;
@@ -71,7 +72,7 @@ const STDERR_TAIL_LENGTH = 4_096;
  * @throws WardenError the job's error, or `job-crashed`, `job-stalled`, `interrupted`
  */
 export async function runInChild(options: ChildOptions): Promise<unknown> {
-  const { job, configuration, signal, yieldSignal, environment = process.env } = options;
+  const { job, configuration, signal, yieldSignal, environment = networkEnvironment() } = options;
   if (signal.aborted) throw interrupted(job);
   const child = fork(options.main ?? CHILD_MAIN, [], {
     env: inheritedEnvironment(environment),

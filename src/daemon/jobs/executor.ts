@@ -15,6 +15,7 @@ import { NO_CLUSTER, type JobRequest, type JobKind } from './registry.ts';
 import { disksOf, RecorderPool } from './recorder-pool.ts';
 import type { OpenProcess, ProcessOptions } from './shared-process.ts';
 import { WorkerPool } from './worker-pool.ts';
+import { networkEnvironment } from '../../util/net/environment.ts';
 
 /** What the daemon knows about hung disks and processes. */
 export interface HangTrackers {
@@ -89,7 +90,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     host(options, {
       name: () => 'the change log recorder process',
       stallMs: RECORDER_STALL_TIMEOUT_MS,
-      environment: { UV_THREADPOOL_SIZE: RECORDER_THREADS, ...process.env },
+      environment: { UV_THREADPOOL_SIZE: RECORDER_THREADS, ...networkEnvironment() },
       onAbandoned: (pid) =>
         abandon(pid, { kind: 'record', request: { cluster: NO_CLUSTER } }, directoriesOf(Object.values(config().stores))),
     }),

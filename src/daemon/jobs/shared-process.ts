@@ -5,6 +5,7 @@ import { BUILD_ID } from './build-id.ts';
 import { type ChildOptions, type HostedJobs, interrupted, describeJob, STALL_TIMEOUT_MS, handleChildMessage } from './child-process.ts';
 import { environmentOverIpc } from './environment.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
+import { networkEnvironment } from '../../util/net/environment.ts';
 
 export interface HostedJobOptions extends Pick<
   ChildOptions,
@@ -130,7 +131,7 @@ export class SharedProcess {
       this.#send({
         type: 'to',
         id,
-        message: { type: 'start', version: BUILD_ID, job, configuration, environment: environmentOverIpc(process.env) },
+        message: { type: 'start', version: BUILD_ID, job, configuration, environment: environmentOverIpc(networkEnvironment()) },
       });
     try {
       return await promise;

@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { orUndefined } from '../fallback.ts';
+import { networkEnvironment } from './environment.ts';
 
 /** The CA bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
 const CA_BUNDLES = [
@@ -24,16 +25,21 @@ let isLoaded = false;
  * Makes Node trust the system CAs. By default Node uses only its built-in list, which lacks corporate CAs. This applies
  * to every TLS connection in this process that specifies no CA. Node before 22.19 keeps its built-in list.
  */
-export function trustSystemCas(env: NodeJS.ProcessEnv = process.env): void {
+export function trustSystemCas(env: NodeJS.ProcessEnv = networkEnvironment()): void {
   const tls = process.getBuiltinModule('node:tls');
   if (isLoaded || typeof tls.setDefaultCACertificates !== 'function') return;
   isLoaded = true;
   const listed = readCaBundle(env) ?? tls.getCACertificates('system');
-  const extra = tls.getCACertificates('extra').length === 0 ? readExtraCas(env) : [];
+  const extra = readExtraCas(env);
   tls.setDefaultCACertificates([...new Set([...tls.getCACertificates('default'), ...extra, ...listed, ...readCaDirectories(env)])]);
 }
 
-/** Node opens this file at its start, before a line break is removed from the path. A malformed certificate is no error there. */
+/** Makes the next connection read the CAs again. One may have been added or renewed since this process started. */
+export function expireSystemCas(): void {
+  isLoaded = false;
+}
+
+/** Node reads this file only at its start, when the variable may lack its final value. A malformed certificate is no error there. */
 function readExtraCas({ NODE_EXTRA_CA_CERTS: path }: NodeJS.ProcessEnv): readonly string[] {
   if (path === undefined) return [];
   const { X509Certificate } = process.getBuiltinModule('node:crypto');
