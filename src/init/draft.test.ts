@@ -5,7 +5,9 @@ import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog
 import type { Environment, Flags } from '../config/load/given-values.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addEncryption } from './encryption.ts';
-import { addStoreAccess, type StoreAccess } from './store-access.ts';
+import { addNetworkAccess, type ServiceAccess } from './network.ts';
+import type { UnitEnvironment } from './unit-environment.ts';
+import { addStoreAccess } from './store-access.ts';
 import { environmentFileOf } from './units.ts';
 
 const ACCOUNT_KEY = Buffer.alloc(64, 7).toString('base64');
@@ -26,9 +28,10 @@ function file(name: string, content: string): string {
   return join(directory, name);
 }
 
-async function draftOf(flags: Flags, env: Environment = {}): Promise<StoreAccess & { draft: Draft }> {
+async function draftOf(flags: Flags, env: Environment = {}, saved?: UnitEnvironment): Promise<ServiceAccess & { draft: Draft }> {
   const { draft, given } = readDraft(join(directory, 'config.yaml'), { cluster: 'main', to: '/srv/backups', ...flags }, env);
-  return { draft, ...(await addStoreAccess(draft, Object.values(given.config.stores), env)) };
+  const stores = await addStoreAccess(draft, Object.values(given.config.stores), env);
+  return { draft, ...(await addNetworkAccess(draft, stores, env, saved)) };
 }
 
 test('flags and environment variables become options that load with the same values', async () => {
@@ -119,5 +122,36 @@ describe('access to an object store', () => {
   test('with a SAS token names its expiry', async () => {
     const env = { AZURE_STORAGE_ACCOUNT: 'acme', AZURE_STORAGE_SAS_TOKEN: 'sv=1&se=2031-01-02&sig=x' };
     expect((await draftOf({ to: 'azure://backups' }, env)).warnings).toEqual([expect.stringContaining('2031-01-02')]);
+  });
+});
+
+describe('the proxy and the CAs', () => {
+  const proxy = { HTTPS_PROXY: 'http://proxy.example.org' };
+  const savedWith = (variables: Record<string, string>): UnitEnvironment => ({
+    inside: variables,
+    outside: variables,
+    credentials: new Map(),
+  });
+
+  test('reach a service that has only a directory, because receivers need them', async () => {
+    expect((await draftOf({}, proxy)).environment).toEqual(proxy);
+  });
+
+  test('include a file that only root can read, as a credential', async () => {
+    const path = file('company.pem', 'CA');
+    const { draft, environment, credentialVariables } = await draftOf({}, { REQUESTS_CA_BUNDLE: path });
+    expect(environment).toEqual({});
+    expect(draft.files.get(credentialVariables['REQUESTS_CA_BUNDLE']!)).toBe(path);
+  });
+
+  test('stay as they were saved if init runs again without them', async () => {
+    const variables = { ...proxy, NODE_EXTRA_CA_CERTS: file('company.pem', 'CA') };
+    expect((await draftOf({}, {}, savedWith(variables))).environment).toEqual(variables);
+  });
+
+  test('do not change the drop-in of an earlier run, which init would refuse', async () => {
+    const { environment, warnings } = await draftOf({}, proxy, savedWith({}));
+    expect(environment).toEqual({});
+    expect(warnings).toEqual([expect.stringContaining('lacks HTTPS_PROXY')]);
   });
 });

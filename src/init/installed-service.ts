@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { exists } from './files.ts';
 
+export const DAEMON_UNIT = 'etcd-warden.service';
 export const UNIT_DIRECTORY = '/etc/systemd/system';
 const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
 /** This directory exists if systemd is the init system (sd_booted). */
@@ -38,10 +39,20 @@ export async function readStartAdvice(file: string | undefined, env: NodeJS.Proc
 /** Returns the unit that systemd starts at boot to work with this configuration file. The daemon takes precedence. */
 export async function readEnabledUnit(file: string | undefined, root = '/'): Promise<EnabledUnit | undefined> {
   if (file === undefined || !(await runsAsService(file, root))) return undefined;
+  return (await listEnabledUnits(root))[0];
+}
+
+/** Returns the services that start at boot, or whose timer does. */
+export async function listEnabledServices(): Promise<string[]> {
+  return (await listEnabledUnits('/')).map(({ name }) => name.replace(/timer$/, 'service'));
+}
+
+async function listEnabledUnits(root: string): Promise<EnabledUnit[]> {
+  const enabled: EnabledUnit[] = [];
   for (const { target, ...unit } of SCHEDULING_UNITS) {
-    if (await exists(join(root, UNIT_DIRECTORY, `${target}.wants`, unit.name))) return unit;
+    if (await exists(join(root, UNIT_DIRECTORY, `${target}.wants`, unit.name))) enabled.push(unit);
   }
-  return undefined;
+  return enabled;
 }
 
 export async function runsAsService(file: string, root: string): Promise<boolean> {

@@ -13,6 +13,7 @@ import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
+import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { command } from '../util/quote.ts';
 import { describeCompaction } from './compaction.ts';
 import { resolveLinks } from './directories.ts';
@@ -22,6 +23,7 @@ import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
 import { exists, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
+import { addNetworkAccess, readSavedEnvironment } from './network.ts';
 import { retentionFor } from './retention.ts';
 import { isExample, planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
@@ -60,7 +62,10 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const store = (given('to') ?? given('from')) === undefined ? { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE } : {};
   const flags = { ...request.flags, ...etcd.flags, ...store, cluster: given('cluster') ?? 'main' };
   const { draft, given: first } = readDraft(path, flags, env);
-  const access = await addStoreAccess(draft, Object.values(first.config.stores), env);
+  const saved = await readSavedEnvironment();
+  borrowNetworkVariables(saved?.outside ?? {}, env);
+  const storeAccess = await addStoreAccess(draft, Object.values(first.config.stores), env);
+  const access = await addNetworkAccess(draft, storeAccess, env, saved);
   const identity = await offerEncryption(draft, first.config, etcd, request);
 
   const { config: preliminary } = draft.load();

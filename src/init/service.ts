@@ -12,9 +12,12 @@ import { abortAfter } from '../util/timeouts.ts';
 import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
-import { isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
+import { DAEMON_UNIT, isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
+import type { ServiceAccess } from './network.ts';
+import { renewalUnitsOf } from './renewal-units.ts';
 import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
+import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
 import {
   CERTIFICATES_UNIT,
   certificateUnitsOf,
@@ -27,9 +30,7 @@ import {
 
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
-const DAEMON_UNIT = 'etcd-warden.service';
 const UNITS = [DAEMON_UNIT, ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
-const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
 const FIRST_WITH_CREDENTIALS = 247;
 const FIRST_WITH_CREDSTORE = 251;
 const SYSTEMCTL_TIMEOUT_MS = 10_000;
@@ -55,10 +56,11 @@ interface Systemd {
 }
 
 /** @throws WardenError `refused` if the service could not use a directory */
-export async function planService(draft: Draft, loaded: LoadedConfig, access: StoreAccess, signal: AbortSignal): Promise<ServicePlan> {
+export async function planService(draft: Draft, loaded: LoadedConfig, given: ServiceAccess, signal: AbortSignal): Promise<ServicePlan> {
   const { config } = loaded;
   const cluster = config.clusters[draft.cluster]!;
   const systemd = await probeSystemd(signal);
+  const access = systemd.supportsCredentials ? given : withoutCredentials(given, draft);
 
   const directories = writableDirectoriesOf(draft, config, cluster);
   const laysOutState = systemd.isInstalled && !systemd.isServiceRunning;
@@ -76,6 +78,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
     config: draft.path,
     credentials: systemd.supportsCredentials ? credentials : new Map(),
     systemd: systemd.version,
+    variables: Object.entries(access.credentialVariables).map(([name, file]) => `${name}=${credentialsDirectoryOf('%n')}/${file}`),
     environmentFile: Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined,
     paths: await readUsedPaths(directories, inputs, readsAllFiles),
     readsAllFiles,
@@ -91,6 +94,17 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
     ...(await findStartWarnings(systemd)),
   ];
   return { files, directories, createsUser, laysOutState, start: startCommandOf(systemd), warnings };
+}
+
+/** Lets the service read its CA files where they are. */
+function withoutCredentials(access: ServiceAccess, draft: Draft): ServiceAccess {
+  const sources = Object.entries(access.credentialVariables).map(([name, credential]) => [name, draft.files.get(credential)!] as const);
+  return {
+    ...access,
+    environment: { ...access.environment, ...Object.fromEntries(sources) },
+    reads: [...access.reads, ...sources.map(([, path]) => path)],
+    credentialVariables: {},
+  };
 }
 
 async function probeSystemd(signal: AbortSignal): Promise<Systemd> {
@@ -174,6 +188,7 @@ function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds): 
   if (watchesCertificates) {
     const units = certificateUnitsOf([...draft.files.values()]);
     for (const [type, content] of Object.entries(units)) contents.set(`${CERTIFICATES_UNIT}.${type}`, content);
+    for (const [name, content] of Object.entries(renewalUnitsOf(draft.files))) contents.set(name, content);
   }
   const wants = watchesCertificates ? `${CERTIFICATES_UNIT}.path` : undefined;
   contents.set(`${DAEMON_UNIT}.d/init.conf`, dropInOf(needs, wants));

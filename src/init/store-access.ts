@@ -9,17 +9,10 @@ import type { Environment } from '../config/load/given-values.ts';
 import type { AzureStoreConfig, GsStoreConfig, S3StoreConfig, StoreConfig } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { findCredentials, isPersonal, readCredentials } from '../store/s3/google/credentials.ts';
+import { pickVariables } from '../util/net/environment.ts';
 import type { Draft } from './draft.ts';
+import { PROVIDER_VARIABLES } from './store-variables.ts';
 
-const NETWORK_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]);
-const CA_VARIABLES = ['NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE', 'SSL_CERT_DIR'];
-const PRINCIPAL_VARIABLES = ['AZURE_TENANT_ID', 'AZURE_CLIENT_ID', 'AZURE_CLIENT_SECRET', 'AZURE_AUTHORITY_HOST'];
-const GOOGLE_VARIABLES = [
-  'GCE_METADATA_HOST',
-  'GCE_METADATA_IP',
-  'GOOGLE_CLOUD_QUOTA_PROJECT',
-  'GOOGLE_EXTERNAL_ACCOUNT_ALLOW_EXECUTABLES',
-];
 const AWS_SESSION_VARIABLES = [
   'AWS_WEB_IDENTITY_TOKEN_FILE',
   'AWS_CONTAINER_CREDENTIALS_FULL_URI',
@@ -37,9 +30,9 @@ export interface StoreAccess {
 
 /** @throws WardenError `refused` if the credentials work only in this shell */
 export async function addStoreAccess(draft: Draft, stores: readonly StoreConfig[], env: Environment): Promise<StoreAccess> {
-  const variables = stores.every(({ type }) => type === 'local') ? [] : [...NETWORK_VARIABLES, ...CA_VARIABLES];
-  if (stores.some(({ type }) => type === 's3')) variables.push('AWS_USE_FIPS_ENDPOINT', 'AWS_USE_DUALSTACK_ENDPOINT');
-  if (stores.some(({ type }) => type === 'gs')) variables.push(...GOOGLE_VARIABLES);
+  const variables: string[] = [];
+  if (stores.some(({ type }) => type === 's3')) variables.push(...PROVIDER_VARIABLES.s3);
+  if (stores.some(({ type }) => type === 'gs')) variables.push(...PROVIDER_VARIABLES.gs);
   const warnings: string[] = [];
   const tokenFiles: string[] = [];
   for (const store of stores) {
@@ -47,9 +40,7 @@ export async function addStoreAccess(draft: Draft, stores: readonly StoreConfig[
     if (store.type === 'gs') tokenFiles.push(...addGoogle(draft, store, env));
     if (store.type === 'azure') variables.push(...(await addAzure(draft, store, env, warnings)));
   }
-  const environment = Object.fromEntries(variables.flatMap((name) => (env[name] ? [[name, env[name]]] : [])));
-  const caFiles = CA_VARIABLES.flatMap((name) => environment[name]?.split(':') ?? []);
-  return { environment, reads: [...caFiles, ...tokenFiles], warnings };
+  return { environment: pickVariables(env, variables), reads: tokenFiles, warnings };
 }
 
 async function addS3(draft: Draft, store: S3StoreConfig, env: Environment): Promise<void> {
@@ -121,7 +112,7 @@ async function addAzure(draft: Draft, store: AzureStoreConfig, env: Environment,
       credentials.kind === 'workload-identity' ? 'AZURE_FEDERATED_TOKEN_FILE' : 'AZURE_CLIENT_CERTIFICATE_PATH',
       'export AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN or AZURE_CLIENT_SECRET instead, or unset it to use a managed identity',
     );
-  return credentials.kind === 'service-principal' ? PRINCIPAL_VARIABLES : [];
+  return credentials.kind === 'service-principal' ? PROVIDER_VARIABLES.azure : [];
 }
 
 function unusable(source: string, hint: string): WardenError {

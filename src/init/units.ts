@@ -18,6 +18,8 @@ export interface ServiceNeeds {
   readonly credentials: ReadonlyMap<string, string>;
   /** The version of systemd, if it is known. */
   readonly systemd?: number | undefined;
+  /** Environment variables whose values are already in the syntax of a unit. */
+  readonly variables?: readonly string[];
   readonly environmentFile: string | undefined;
   readonly paths: readonly UsedPath[];
   /** The service must read files that only root can read. */
@@ -36,6 +38,7 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
     ...(unit.length === 0 ? [] : ['[Unit]', ...unit, '']),
     '[Service]',
     `Environment=${word(`ETCD_WARDEN_CONFIG=${config}`)}`,
+    ...(needs.variables ?? []).map((assignment) => `Environment=${assignment}`),
     ...(environmentFile === undefined ? [] : [`EnvironmentFile=${escaped(environmentFile)}`]),
     ...(failsWithoutCredential ? ['# This systemd fails on the optional credentials of the unit, so drop them.', 'LoadCredential='] : []),
     ...[...credentials].map(([name, path]) => `LoadCredential=${name}:${escaped(path)}`),
@@ -65,6 +68,11 @@ function accessTo({ path, writable, closedParent }: UsedPath): string[] {
 /** `ProtectHome=` hides these from the service. */
 export function isInHome(path: string): boolean {
   return /^\/(home|root|run\/user)(\/|$)/.test(path);
+}
+
+/** Whether the service finds this path only through a bind mount. */
+export function isHiddenBySandbox({ path, closedParent }: UsedPath): boolean {
+  return isTemporary(path) || isInHome(path) || closedParent !== undefined;
 }
 
 /** The service has its own /tmp and /var/tmp. */

@@ -1,0 +1,71 @@
+/** Gives the service the proxy and the CAs of this shell. Stores, receivers and the heartbeat need them, also those that are added later. */
+import { stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Environment } from '../config/load/given-values.ts';
+import { readText } from '../platform/instances/files.ts';
+import { CA_VARIABLES, lackingNetworkVariablesOf, NETWORK_VARIABLES, pickVariables, type Variables } from '../util/net/environment.ts';
+import { readUsedPath } from './directories.ts';
+import type { Draft } from './draft.ts';
+import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
+import type { StoreAccess } from './store-access.ts';
+import { readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
+import { isHiddenBySandbox } from './units.ts';
+
+export interface ServiceAccess extends StoreAccess {
+  /** The names of credentials, by the environment variable that must have their path. */
+  readonly credentialVariables: Variables;
+}
+
+/** @returns undefined unless `init` has set up this host before */
+export async function readSavedEnvironment(): Promise<UnitEnvironment | undefined> {
+  const dropIn = await readText(join(UNIT_DIRECTORY, `${DAEMON_UNIT}.d/init.conf`));
+  return dropIn === undefined ? undefined : readUnitEnvironment(DAEMON_UNIT, [dropIn]);
+}
+
+/** @param saved `init` overwrites nothing, so a second run keeps to the variables of the first */
+export async function addNetworkAccess(
+  draft: Draft,
+  stores: StoreAccess,
+  env: Environment,
+  saved: UnitEnvironment | undefined,
+): Promise<ServiceAccess> {
+  const wanted = pickVariables({ ...env, ...lackingNetworkVariablesOf(saved?.outside ?? {}, env) }, NETWORK_VARIABLES);
+  const environment: Record<string, string> = {};
+  const credentialVariables: Record<string, string> = {};
+  const reads: string[] = [];
+  const warnings = [...stores.warnings];
+
+  for (const [name, value] of Object.entries(wanted)) {
+    if (saved !== undefined && saved.inside[name] === undefined) {
+      warnings.push(
+        `init keeps its earlier drop-in, which lacks ${name}: if the service needs it, see docs/install.md#proxy-and-private-ca`,
+      );
+    } else if (!CA_VARIABLES.includes(name)) {
+      environment[name] = value;
+    } else if (saved?.inside[name] !== value && (await needsCredential(resolve(value)))) {
+      const credential = name.toLowerCase().replaceAll('_', '-');
+      draft.files.set(credential, resolve(value));
+      credentialVariables[name] = credential;
+    } else {
+      const paths = absolutePathsOf(value);
+      environment[name] = paths.join(':');
+      reads.push(...paths);
+    }
+  }
+  return { environment: { ...environment, ...stores.environment }, credentialVariables, reads: [...reads, ...stores.reads], warnings };
+}
+
+/** The service has another working directory. */
+function absolutePathsOf(list: string): string[] {
+  const paths = list.split(':').filter((path) => path !== '');
+  return paths.map((path) => (path.startsWith('/') ? path : resolve(path)));
+}
+
+/** A bind mount would not open a file of root to the service, and would keep showing a file that has been replaced. */
+async function needsCredential(path: string): Promise<boolean> {
+  const found = await stat(path).catch(() => undefined);
+  if (found?.isFile() !== true) return false;
+  const isPublic = (found.mode & 0o004) !== 0;
+  const target = await readUsedPath(path, false);
+  return !isPublic || isHiddenBySandbox(target) || isHiddenBySandbox({ ...target, path });
+}

@@ -1,0 +1,57 @@
+/**
+ * Renders the timer for the renewals that a path unit misses. inotify watches the file behind a symbolic link, and that
+ * file stays as it is when the link is swapped.
+ */
+import { DAEMON_UNIT } from './installed-service.ts';
+import { credentialsDirectoryOf } from './unit-environment.ts';
+import { CERTIFICATES_UNIT, fileOf, word } from './units.ts';
+
+const UNIT = 'etcd-warden-renewal';
+const LAST_RENEWAL = `/run/${UNIT}`;
+
+/** Its arguments are pairs of a credential name and its source. It is a shell script, because Node would cost more each minute. */
+const COMPARE_SCRIPT = [
+  `cd ${credentialsDirectoryOf(DAEMON_UNIT)} 2>/dev/null || exit 0;`,
+  'while [ $# -gt 0 ]; do',
+  '  [ -s "$2" ] && [ -e "$1" ] || exit 0;',
+  '  sources="$sources $(cksum <"$2")"; copies="$copies $(cksum <"$1")"; shift 2;',
+  'done;',
+  `[ "$sources" != "$copies" ] || exec rm -f ${LAST_RENEWAL};`,
+  `[ "$sources$copies" != "$(cat ${LAST_RENEWAL} 2>/dev/null)" ] || exit 0;`,
+  `echo "$sources$copies" >${LAST_RENEWAL};`,
+  `systemctl start ${CERTIFICATES_UNIT}.service`,
+];
+
+/**
+ * @param sources the files, by credential name
+ * @returns the contents, by path in the directory of units
+ */
+export function renewalUnitsOf(sources: ReadonlyMap<string, string>): Record<string, string> {
+  const pairs = Array.from(sources, ([name, path]) => `${name} ${word(path)}`);
+  const command = ["/bin/sh -c '", ...COMPARE_SCRIPT, "' sh", ...pairs].join(' \\\n  ');
+  return {
+    [`${UNIT}.service`]: fileOf([
+      '[Unit]',
+      'Description=etcd-warden, compares its certificates with their sources',
+      '',
+      '[Service]',
+      'Type=oneshot',
+      'LogLevelMax=notice',
+      'SyslogLevel=warning',
+      'UMask=0077',
+      '# It waits while a file is missing. A difference that a restart did not remove causes no second one.',
+      `ExecStart=${command.replaceAll('$', () => '$$')}`,
+    ]),
+    [`${UNIT}.timer`]: fileOf([
+      '[Unit]',
+      'Description=etcd-warden, checks for renewed certificates',
+      `PartOf=${DAEMON_UNIT}`,
+      '',
+      '[Timer]',
+      'OnActiveSec=1s',
+      'OnUnitInactiveSec=1min',
+      'AccuracySec=1s',
+    ]),
+    [`${DAEMON_UNIT}.d/renewal.conf`]: fileOf(['[Unit]', `Wants=${UNIT}.timer`]),
+  };
+}
