@@ -6,6 +6,7 @@ import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
+import { probeServices, type ServiceProbe } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
@@ -39,9 +40,11 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   if (ask !== undefined) output.err(render([etcdText(plan), changesText(plan, 'will'), labelled('warning', plan.warnings)], output.width));
   await confirm(invocation, 'set up this host', 'Set up this host and take the first backup?');
   const { backup, warnings } = await applyInit(plan, options.acceptCluster === true, context);
+  const probes = await probeServices(plan.draft.path, context);
+  const problems = probes.flatMap((probe) => probe.problems);
   return {
     exitCode: backup === undefined ? 0 : exitCodeOf(backup, undefined),
-    json: { ...planJson(plan), dryRun, loss, backup, warnings: [...plan.warnings, ...warnings] },
+    json: { ...planJson(plan), dryRun, loss, backup, probes, warnings: [...plan.warnings, ...warnings, ...problems] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
       backup && backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
@@ -52,6 +55,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
         keptOutside(plan).map((each) => `* ${each}`),
         2,
       ),
+      probes.length > 0 && ['', probes.map(probeText)],
       '',
       'Start the service:',
       verbatim(`  ${plan.start}`),
@@ -66,6 +70,10 @@ export function newWarningsOf<Warning extends { readonly code: string }>(
 ): Warning[] {
   const hasWarned = identity === undefined && etcd.filesPreset !== undefined;
   return warnings.filter(({ code }) => !hasWarned || code !== 'control-plane-keys-missing');
+}
+
+function probeText({ unit, outcome, problems }: ServiceProbe): Text {
+  return outcome === 'ok' ? `probed ${unit} in its sandbox: it reaches etcd and the stores` : labelled('warning', problems);
 }
 
 function etcdText({ etcd, view, config, draft }: InitPlan): Text {

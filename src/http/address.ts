@@ -64,3 +64,10 @@ export async function bind(server: Server, address: Address, option: string): Pr
   const bound = server.address() as AddressInfo;
   return { host: isWildcard ? WILDCARD_ADDRESS : bound.address, port: bound.port };
 }
+
+/** Returns the URL at which this host reaches its own listener. */
+export function localUrlOf(listen: string, path: string): string {
+  const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(listen) ?? [];
+  const loopbacks: Readonly<Record<string, string>> = { '': '127.0.0.1', '0.0.0.0': '127.0.0.1', '[::]': '[::1]' };
+  return `http://${loopbacks[host] ?? host}:${port}${path}`;
+}

@@ -32,6 +32,7 @@ test('the service can write to a directory anywhere, whatever the umask', async 
   await host.sh('rm /etc/systemd/system/etcd-warden*; install -d -m 700 /opt/closed');
   const stores = ['/srv/new/backups', `${HOME}/100% backups`, '/opt/closed/backups', '/var/tmp/backups'];
   const text = await host.sh(['sh', '-c', 'umask 077; etcd-warden init --yes "$@"', 'sh', ...stores.map((path) => `--to=${path}`)]);
+  expect(text).toContain('probed etcd-warden.service in its sandbox');
   await host.sh(text.trim().split('\n').at(-1)!);
   await untilReady(host);
   expect((await backUpAsService(host)).match(/stored and confirmed/g)).toHaveLength(stores.length);

@@ -1,7 +1,7 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
-import { withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
+import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
@@ -30,7 +30,8 @@ export async function loadCommandConfig(request: CommandRequest): Promise<Comman
   const local = await detectEtcd(request, configured);
   const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
   const takesBackups = request.isDaemon || request.definition.name === 'backup';
-  const loaded = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
+  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
+  const loaded = await followService(onHost, input, request);
   return {
     loaded,
     flagWarnings: ignoredFlagWarningsOf(request),
@@ -38,6 +39,19 @@ export async function loadCommandConfig(request: CommandRequest): Promise<Comman
     options: withConfigFlag(request.options, loaded.config.file),
     loadWithStores: () => loadWithStores(request, loaded),
   };
+}
+
+/** Gives a command of root the environment of the service. Commands that report on health also say what the service has not received. */
+async function followService(loaded: LoadedConfig, input: LoadInput, { definition, env }: CommandRequest): Promise<LoadedConfig> {
+  const file = findHostFile(loaded, input);
+  if (file === undefined) return loaded;
+  const { borrowServiceEnvironment } = await import('../../installed/borrow-environment.ts');
+  await borrowServiceEnvironment(file, loaded, env);
+  if (!['status', 'doctor', 'config'].includes(definition.name)) return loaded;
+  const { findStaleInputs } = await import('../../installed/stale-inputs.ts');
+  // The command handles no signals yet, so they end the process.
+  const stale = await findStaleInputs(file, new AbortController().signal);
+  return { ...loaded, warnings: [...loaded.warnings, ...stale.map(({ message }) => message)] };
 }
 
 function loadInputOf({ definition, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {

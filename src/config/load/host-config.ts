@@ -31,6 +31,11 @@ export function withSecondNameWarning(loaded: LoadedConfig, input: LoadInput): L
   return { ...loaded, warnings: [...loaded.warnings, warning] };
 }
 
+/** Returns the file that was loaded, or else the default file if flags select one of its stores. */
+export function findHostFile(loaded: LoadedConfig, input: LoadInput): string | undefined {
+  return findHostCluster(loaded, input) === undefined ? loaded.config.file : DEFAULT_FILE;
+}
+
 /** @returns the only cluster of the ignored default file that uses one of the selected stores */
 function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
   if (config.file !== undefined || selected.from.length === 0) return undefined;

@@ -7,13 +7,26 @@ import { unknown } from '../statefulset/unknown-values.ts';
  */
 export function serviceDirectives(texts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const found = new Map<string, string[]>();
-  for (const text of texts) {
-    let section = '';
-    for (const line of logicalLines(text)) {
-      section = /^\[(.*)\]$/.exec(line)?.[1] ?? section;
-      const [, name, value = ''] = /^(\w+)\s*=\s*(.*)$/s.exec(line) ?? [];
-      if (section === 'Service' && name !== undefined) found.set(name, value === '' ? [] : [...(found.get(name) ?? []), value]);
-    }
+  for (const { section, name, value } of texts.flatMap(directivesOf)) {
+    if (section === 'Service') found.set(name, value === '' ? [] : [...(found.get(name) ?? []), value]);
+  }
+  return found;
+}
+
+interface Directive {
+  readonly section: string;
+  readonly name: string;
+  readonly value: string;
+}
+
+/** Returns the directives of one file, in their order. */
+export function directivesOf(text: string): Directive[] {
+  const found: Directive[] = [];
+  let section = '';
+  for (const line of logicalLines(text)) {
+    section = /^\[(.*)\]$/.exec(line)?.[1] ?? section;
+    const [, name, value = ''] = /^(\w+)\s*=\s*(.*)$/s.exec(line) ?? [];
+    if (name !== undefined) found.push({ section, name, value });
   }
   return found;
 }

@@ -4,6 +4,7 @@ import { hintLine } from '../../output/hint.ts';
 import { type Text, verbatim } from '../../output/text.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterText } from '../../../util/names.ts';
+import { PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
 
 const FLAGS = [
   ['--connect', 'with `check`: write, read, list and delete a small object on each store, and test for a limit on the size of requests'],
@@ -26,6 +27,11 @@ export const definition = defineCommand({
   ignoresConfig: ([action]) => action === 'docs',
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;
+    const scope = process.env[PROBE_VARIABLE];
+    if (scope === 'all' || scope === 'receivers') {
+      const { checkSelf } = await import('../../../installed/self-check.ts');
+      return { json: { probe: await checkSelf(scope, invocation.context) } };
+    }
     if (args[0] === 'check') return check(invocation);
     if (args[0] === 'docs') {
       const markdown = (await import('../../../config/options/docs.ts')).docsMarkdown();

@@ -11,9 +11,8 @@ export const definition = defineCommand({
   async run({ loaded, context }) {
     const { listen } = loaded.config.http;
     if (listen === undefined) throw usageError('http.listen is off, so the daemon serves no /healthz', 'set http.listen');
-    const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(listen) ?? [];
-    const address = host === '' || host === '0.0.0.0' ? '127.0.0.1' : host === '[::]' ? '[::1]' : host;
-    const url = `http://${address}:${port}/healthz`;
+    const { localUrlOf } = await import('../../../http/address.ts');
+    const url = localUrlOf(listen, '/healthz');
     const status = await fetchStatus(url, abortAfter(TIMEOUT_MS, context.signal)).catch(async (cause: unknown) => {
       context.signal.throwIfAborted();
       const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);

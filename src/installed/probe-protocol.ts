@@ -1,0 +1,18 @@
+/** How a command of root talks to its probe. The binary of the service may be of another release. */
+import type { ErrorDetails } from '../errors.ts';
+
+/** With a {@link ProbeScope} in this variable, `config check` prints a {@link ProbeReport}. Earlier releases only check the configuration. */
+export const PROBE_VARIABLE = 'ETCD_WARDEN_SERVICE_PROBE';
+
+export type ProbeScope = 'all' | 'receivers';
+
+export interface ProbeReport {
+  /** What fails or stays unseen, apart from the receivers. */
+  readonly problems: readonly string[];
+  /** The receivers that the service knows, each with the reason if it cannot connect. */
+  readonly receivers: readonly { readonly kind: string; readonly error?: ErrorDetails | undefined }[];
+}
+
+export function problemText({ message, hint }: ErrorDetails): string {
+  return hint === undefined ? message : `${message} (${hint})`;
+}

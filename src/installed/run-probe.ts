@@ -1,0 +1,93 @@
+/**
+ * Runs a probe in a temporary copy of a service's unit. systemd loads a unit with a new name on demand, so no
+ * `daemon-reload` applies anybody's unfinished edits.
+ */
+import { randomBytes } from 'node:crypto';
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { asError, type ErrorDetails } from '../errors.ts';
+import { readText } from '../platform/instances/files.ts';
+import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
+import { writeWithMode } from '../store/local/atomic-write.ts';
+import { orUndefined } from '../util/fallback.ts';
+import { runBinary } from '../util/run-binary.ts';
+import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
+import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
+import { type InstalledUnit, SERVICE_UNITS } from './units.ts';
+
+export const RUNTIME_UNITS = '/run/systemd/system';
+/** systemd ends the probe first, unless it still waits for a mount. */
+const START_TIMEOUT_MS = PROBE_TIMEOUT_MS + 15_000;
+
+export type ProbeResult =
+  | { readonly kind: 'reported'; readonly report: ProbeReport }
+  /** `cannot-start`: the service would fail in the same way. `unchecked`: nothing is known about it. */
+  | { readonly kind: 'cannot-start' | 'unchecked'; readonly reason: string };
+
+/** @throws only the signal's reason */
+export async function runProbe(service: InstalledUnit, scope: ProbeScope, signal: AbortSignal): Promise<ProbeResult> {
+  const argv = probeArgvOf(service.argv);
+  if (argv === undefined) return { kind: 'unchecked', reason: 'its ExecStart= does not start `etcd-warden run` or `backup` directly' };
+  const name = `probe-etcd-warden-${randomBytes(4).toString('hex')}.service`;
+  const unitFile = join(RUNTIME_UNITS, name);
+  const directory = `${unitFile}.d`;
+  const request: ProbeRequest = { name, argv, scope, outputFile: join('/run', `${name}.json`) };
+  try {
+    // The drop-ins of the service may contain secrets.
+    await mkdir(directory, { mode: 0o700 });
+    // As the last drop-in, the settings override those that the host gives to every service.
+    await writeWithMode(join(directory, 'zzzz.conf'), probeUnitOf(service, request), 0o644);
+    await writeWithMode(request.outputFile, '', 0o600);
+    await writeWithMode(unitFile, `[Unit]\nDescription=probe of ${service.name}\n`, 0o644);
+    return await startProbe(request, signal);
+  } catch (error) {
+    signal.throwIfAborted();
+    return { kind: 'unchecked', reason: asError(error).message };
+  } finally {
+    await removeProbe(name, [unitFile, directory, request.outputFile]);
+  }
+}
+
+export function isRunning(unit: Properties): boolean {
+  return !['inactive', 'failed'].includes(unit('ActiveState')[0] ?? 'inactive');
+}
+
+async function startProbe({ name, outputFile }: ProbeRequest, signal: AbortSignal): Promise<ProbeResult> {
+  const [probe, ...services] = await showUnits([name, ...SERVICE_UNITS], signal);
+  if (probe === undefined) return { kind: 'unchecked', reason: 'systemd does not respond' };
+  const other = services.find((service) => isRunning(service) && userOf(service) !== userOf(probe));
+  if (other !== undefined)
+    return { kind: 'unchecked', reason: `${other('Id')[0]} is running as another user, and would lose its state directory to a probe` };
+
+  const started = await runBinary('systemctl', ['start', name], { signal, timeoutMs: START_TIMEOUT_MS });
+  const text = (await readText(outputFile)) ?? '';
+  const output = orUndefined(() => JSON.parse(text) as { probe?: ProbeReport; error?: ErrorDetails });
+  if (output?.probe !== undefined) return { kind: 'reported', report: output.probe };
+  if (output?.error !== undefined) return { kind: 'cannot-start', reason: problemText(output.error).replaceAll(/\s*\n\s*/g, ' ') };
+  if (started.error === undefined) return { kind: 'unchecked', reason: 'it runs an earlier release of etcd-warden than this command' };
+  if (started.code === null) return { kind: 'unchecked', reason: `systemd did not run the probe within ${START_TIMEOUT_MS / 1000} s` };
+  const cause = (await readFailureFromJournal(name, signal)) || started.stderr.split('\n')[0];
+  return { kind: 'cannot-start', reason: `${cause} (see \`journalctl -u ${name}\`)` };
+}
+
+/** systemd changes the owner of a state directory to the user of the unit that starts. */
+function userOf(unit: Properties): string {
+  return ['User', 'Group', 'DynamicUser'].flatMap(unit).join(':');
+}
+
+/** The first lines have the cause, and later ones only its effects. */
+async function readFailureFromJournal(name: string, signal: AbortSignal): Promise<string> {
+  await runTool(['journalctl', '--sync'], signal);
+  const { stdout } = await runTool(['journalctl', '--quiet', '--output=cat', `--unit=${name}`], signal);
+  const lines = stdout.replaceAll(`${name}: `, '').split('\n');
+  const causes = lines.filter((line) => line.trim() !== '' && !line.startsWith('Starting '));
+  return causes.slice(0, 2).join('; ');
+}
+
+/** Also runs after an interruption, so it does not take the signal of the command. */
+async function removeProbe(name: string, paths: readonly string[]): Promise<void> {
+  const { signal } = new AbortController();
+  await runTool(['systemctl', 'stop', name], signal);
+  await runTool(['systemctl', 'reset-failed', name], signal);
+  await Promise.allSettled(paths.map((path) => rm(path, { recursive: true, force: true })));
+}

@@ -1,0 +1,43 @@
+/** Finds the installed systemd services that work with a configuration file. */
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
+import { DAEMON_UNIT, listEnabledServices } from '../init/installed-service.ts';
+import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
+import { readUnitFiles } from '../platform/instances/unit-files.ts';
+
+export const SERVICE_UNITS: readonly string[] = [DAEMON_UNIT, 'etcd-warden-once.service', 'etcd-warden-backup.service'];
+
+export interface InstalledUnit {
+  readonly name: string;
+  /** The unit and its drop-ins, as they are on the disk. systemd may not have loaded them yet. */
+  readonly texts: readonly string[];
+  readonly argv: readonly string[];
+  readonly environment: UnitEnvironment;
+  /** The service or its timer starts at boot. */
+  readonly isEnabled: boolean;
+}
+
+/** Whether root runs this process outside the services, for which systemd sets STATE_DIRECTORY. */
+function isRootCommand(): boolean {
+  return process.geteuid?.() === 0 && process.env['STATE_DIRECTORY'] === undefined;
+}
+
+/** @returns the daemon's unit first; nothing unless this is a command of root, because others cannot read all of their files */
+export async function readInstalledUnits(file: string): Promise<InstalledUnit[]> {
+  if (!isRootCommand()) return [];
+  const enabled = await listEnabledServices();
+  const units: InstalledUnit[] = [];
+  for (const name of SERVICE_UNITS) {
+    const found = await readUnitFiles(name, '/');
+    if (found === undefined) continue;
+    const texts = found.files.map(({ text }) => text);
+    const environment = await readUnitEnvironment(name, texts);
+    units.push({ name, texts, argv: found.service.argv, environment, isEnabled: enabled.includes(name) });
+  }
+  return units.filter((unit) => configFileOf(unit) === file);
+}
+
+function configFileOf({ argv, environment }: InstalledUnit): string {
+  const words = argv.flatMap((word) => word.split(/(?<=^--config)=/));
+  const byFlag = words.includes('--config') ? words[words.indexOf('--config') + 1] : undefined;
+  return byFlag ?? (environment.outside['ETCD_WARDEN_CONFIG'] || DEFAULT_FILE);
+}
