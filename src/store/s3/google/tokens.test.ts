@@ -1,6 +1,8 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import os from 'node:os';
+import { gcpMetadata } from 'google-auth-library';
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { allowOnlyLoopback } from '../../../../test/support/network/only-loopback.ts';
 import { loadConfig } from '../../../config/load/load.ts';
@@ -38,6 +40,18 @@ test("a metadata server that hangs is a temporary failure, before the deadline o
     isTemporary: true,
     message: expect.stringContaining('the metadata server: TimeoutError'),
   });
+});
+
+test('a process that may not list the network interfaces gets a token from a named metadata server', async () => {
+  await useMetadataServer((_request, response) => {
+    response.writeHead(200, { 'Metadata-Flavor': 'Google' }).end('{"access_token":"token","expires_in":3600}');
+  });
+  Object.assign(gcpMetadata, { gcpResidencyCache: null });
+  const listing = vi.spyOn(os, 'networkInterfaces').mockImplementation(() => {
+    throw new Error('system error 97');
+  });
+  onTestFinished(() => listing.mockRestore());
+  expect(await openTokens({ ...config, requestTimeoutMs: 20_000 }).fetchHeaders()).toMatchObject({ authorization: 'Bearer token' });
 });
 
 test('outside Google Cloud, an unreachable metadata server means that there are no credentials', () => {

@@ -3,6 +3,7 @@ import { Compute, gcpMetadata, GoogleAuth, type AuthClient } from 'google-auth-l
 import type { GoogleCredentials } from '../../../config/formats/google-credentials.ts';
 import type { GsStoreConfig } from '../../../config/types.ts';
 import { WardenError } from '../../../errors.ts';
+import { orUndefined } from '../../../util/fallback.ts';
 import { findCredentials, readCredentials } from './credentials.ts';
 import { noCredentials, tokenFailure, type TokenSource } from './token-failure.ts';
 import { withTokenRequests, type TokenRequests } from './token-requests.ts';
@@ -25,6 +26,7 @@ export interface Tokens {
 
 export function openTokens(config: GsStoreConfig): Tokens {
   const secret = findCredentials(config, process.env);
+  if (secret === undefined) settleResidency();
   let cached: { readonly client: AuthClient; readonly stamp: string | undefined } | undefined;
   let hasWorked = false;
   /** The parts of an upload share one request for a token, and its failure. */
@@ -87,6 +89,14 @@ function clientFromJson(credentials: GoogleCredentials): AuthClient {
 function timeoutOf({ requestTimeoutMs }: GsStoreConfig, source: TokenSource): number {
   const isProbe = source.kind === 'metadata' && !source.isExpected;
   return Math.min(Math.ceil(requestTimeoutMs / 2), isProbe ? PROBE_TIMEOUT_MS : TOKEN_TIMEOUT_MS);
+}
+
+/**
+ * If the BIOS is not Google's, the library lists the network interfaces, which throws in our systemd units. It would
+ * try again at each request to the metadata server, unless it has an answer.
+ */
+function settleResidency(): void {
+  gcpMetadata.setGCPResidency(orUndefined(gcpMetadata.getGCPResidency) ?? false);
 }
 
 function isOnGoogleCloud(): boolean {
