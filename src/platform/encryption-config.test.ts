@@ -16,14 +16,19 @@ function writePod(): void {
 
 test('the file of a static pod is read through its hostPath', async () => {
   writePod();
-  expect(await find()).toEqual({ path: '/srv/keys/enc.yaml', text: 'used' });
+  expect(await find()).toEqual({ path: '/srv/keys/enc.yaml', flag: '/config/enc.yaml', text: 'used' });
 });
 
 test('the running process takes precedence over an edited manifest', async () => {
   writePod();
   const argv = [...SERVER, '--encryption-provider-config', '/config/old.yaml'];
   fakeProcess(host.root, 7, { argv, files: { '/config/old.yaml': 'running' } });
-  expect(await find()).toEqual({ path: '/srv/keys/old.yaml', text: 'running' });
+  expect(await find()).toEqual({ path: '/srv/keys/old.yaml', flag: '/config/old.yaml', text: 'running' });
+});
+
+test('the file is read on the host if the root directory of the process is closed', async () => {
+  host.write({ '/srv/enc.yaml': 'used', '/proc/7/cmdline': `${[...SERVER, '--encryption-provider-config=/srv/enc.yaml'].join('\0')}\0` });
+  expect(await find()).toMatchObject({ path: '/srv/enc.yaml', text: 'used' });
 });
 
 test('an API server without the flag has no file, and one of a different etcd is ignored', async () => {

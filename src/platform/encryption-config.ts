@@ -1,4 +1,5 @@
 /** Finds the encryption configuration that a cluster's Kubernetes API server uses at present. */
+import { readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, isAbsolute, join } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
@@ -6,6 +7,7 @@ import type { KubernetesNeeds } from '../format/types.ts';
 import { type EncryptionConfiguration, parseConfiguration } from '../kubernetes/encryption/configuration.ts';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { readOwnAddresses } from '../util/own-addresses.ts';
+import { readKeysCredential, withKeysAdvice } from './encryption-credential.ts';
 import { readText } from './instances/files.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './instances/pods.ts';
 import { listProcesses } from './instances/processes.ts';
@@ -14,6 +16,8 @@ import { givenSettings, settingOf } from './settings.ts';
 export interface ApiServerFile {
   /** The path on the host. Undefined if the API server runs without an encryption configuration. */
   readonly path: string | undefined;
+  /** The value of the flag, which is a path in the API server's container or working directory. */
+  readonly flag?: string;
   /** Undefined if the file cannot be read. */
   readonly text: string | undefined;
 }
@@ -40,7 +44,7 @@ export async function readPresentKeys(
   const used = kubernetes.encryptionConfig === undefined ? await findApiServerFile(endpoints, signal) : undefined;
   if (used !== undefined && used.path === undefined) return { source: 'the API server', configuration: new Map() };
   const path = kubernetes.encryptionConfig ?? used?.path ?? (tested?.host === hostname() ? tested.path : undefined);
-  const text = used === undefined ? await readWithTimeout(path) : used.text;
+  const text = used === undefined ? await readHostFile(path) : used.text;
   if (path === undefined || text === undefined) return undefined;
   try {
     return { source: path, configuration: parseConfiguration(text) };
@@ -48,6 +52,18 @@ export async function readPresentKeys(
     // The next backup reports the mistake.
     return undefined;
   }
+}
+
+/** Returns the problem if this process knows of an encryption configuration, and cannot read it. */
+export async function describeUnreadableKeys(
+  { endpoints, kubernetes }: Pick<ClusterConfig, 'endpoints' | 'kubernetes'>,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { checkKeys, encryptionConfig: path } = kubernetes;
+  if (!checkKeys) return [];
+  const file = path === undefined ? await findApiServerFile(endpoints, signal) : { path, text: await readHostFile(path) };
+  if (file?.path === undefined || file.text !== undefined) return [];
+  return [withKeysAdvice(`${file.path} cannot be read, so backups will not test its keys`, file.path)];
 }
 
 /**
@@ -64,9 +80,18 @@ export async function findApiServerFile(urls: readonly string[], signal: AbortSi
   if (argv === undefined) return undefined;
   const inside = flagOf(argv, FLAG);
   if (inside === '') return { path: undefined, text: undefined };
-  const onHost = pod?.view.toHost(inside);
-  const viaProcess = running && join(root, 'proc', String(running.pid), isAbsolute(inside) ? 'root' : 'cwd', inside);
-  return { path: onHost ?? inside, text: (await readWithTimeout(viaProcess)) ?? (await readWithTimeout(onHost && join(root, onHost))) };
+  const inProc = running && join(root, 'proc', String(running.pid));
+  const onHost = pod === undefined ? await resolveInProcess(inside, inProc) : pod.view.toHost(inside);
+  // Only root may follow these links of another user's process.
+  const viaProcess = inProc && join(inProc, isAbsolute(inside) ? 'root' : 'cwd', inside);
+  return { path: onHost ?? inside, flag: inside, text: (await readWithTimeout(viaProcess)) ?? (await readHostFile(onHost, root)) };
+}
+
+/** @returns undefined for a relative path if the working directory of the process is unknown */
+async function resolveInProcess(path: string, inProc: string | undefined): Promise<string | undefined> {
+  if (isAbsolute(path)) return path;
+  const cwd = inProc && (await readlink(join(inProc, 'cwd')).catch(() => undefined));
+  return cwd && join(cwd, path);
 }
 
 /**
@@ -103,6 +128,12 @@ function usesCluster(servers: string, urls: readonly string[]): boolean {
   };
   const known = new Set(urls.map(addressOf));
   return servers.split(',').some((server) => known.has(addressOf(server)));
+}
+
+/** Reads the file, or else the copy that the service has. */
+async function readHostFile(path: string | undefined, root = '/'): Promise<string | undefined> {
+  if (path === undefined) return undefined;
+  return (await readWithTimeout(join(root, path))) ?? readKeysCredential(path);
 }
 
 async function readWithTimeout(path: string | undefined): Promise<string | undefined> {

@@ -1,12 +1,13 @@
-/** Says whether this process runs with a limited view of its host, and how an operator widens that view for a file. */
+/** Says whether this process runs with a limited view of its host, and which files that view lacks. */
 import type { Environment } from '../config/load/given-values.ts';
 
 export type Sandbox = 'service' | 'pod';
 
-/** Our systemd units have a state directory. */
+/** systemd gives every unit an invocation ID, and ours a state directory. A shell can have either alone. */
 export function sandboxOf(env: Environment = process.env): Sandbox | undefined {
-  if ((env['KUBERNETES_SERVICE_HOST'] ?? '') !== '') return 'pod';
-  return (env['STATE_DIRECTORY'] ?? '') === '' ? undefined : 'service';
+  const isSet = (name: string): boolean => (env[name] ?? '') !== '';
+  if (isSet('KUBERNETES_SERVICE_HOST')) return 'pod';
+  return isSet('INVOCATION_ID') && isSet('STATE_DIRECTORY') ? 'service' : undefined;
 }
 
 /** The units hide home directories (ProtectHome=). */
@@ -21,4 +22,9 @@ export function isTemporary(path: string): boolean {
 
 export function isHiddenFromService(path: string): boolean {
   return isInHome(path) || isTemporary(path);
+}
+
+/** A pod sees only the files that are mounted into it. */
+export function mayBeHiddenIn(sandbox: Sandbox | undefined, path: string): boolean {
+  return sandbox === 'pod' || (sandbox === 'service' && isHiddenFromService(path));
 }

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { FilesGap } from '../../format/files-gap.ts';
 import type { FlagFile } from '../../platform/instances/flag-files.ts';
+import { sandboxOf } from '../../platform/sandbox.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { READ_LIMITS } from './read.ts';
@@ -76,8 +77,9 @@ export async function findFilesGap(
     const what = preset === 'kubeadm' ? missing.join(' and ') : 'the server token';
     return { code: 'files-incomplete', message: `backup.files has the preset ${preset}, but the stored files lack ${what}` };
   }
+  const setting = sandboxOf() === 'pod' ? 'controlPlane.backupFiles=true in the Helm chart' : 'backup.files';
   return {
     code: 'control-plane-keys-missing',
-    message: `this backup of Kubernetes lacks ${missing.join(' and ')}, so it can be restored on the existing nodes, but cannot rebuild the cluster: set backup.files, or kubernetes.checkFiles: false if you keep these files elsewhere`,
+    message: `this backup of Kubernetes lacks ${missing.join(' and ')}, so it can be restored on the existing nodes, but cannot rebuild the cluster: set ${setting}, or kubernetes.checkFiles: false if you keep these files elsewhere`,
   };
 }

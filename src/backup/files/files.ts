@@ -10,6 +10,7 @@ import { plural } from '../../util/plural.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
+import { reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
 
 export interface FilesResult {
@@ -86,8 +87,10 @@ export class BackupFiles {
     this.#object = archive.object;
     const unread = archive.problems.filter(({ kind }) => kind !== 'skipped');
     this.#missing = unread.length;
-    for (const { path, reason, kind } of unread.slice(0, MAX_WARNINGS))
-      this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored'}: ${reason}`);
+    for (const problem of unread.slice(0, MAX_WARNINGS)) {
+      const outcome = problem.kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored';
+      this.#warn('file-unread', `${problem.path} ${outcome}: ${reasonWithAdvice(problem)}`);
+    }
     const rest = unread.slice(MAX_WARNINGS);
     const moreFiles = plural(rest.length, '1 more file is', `${rest.length} more files are`);
     if (rest.length > 0) this.#warn('file-unread', `${moreFiles} not stored or may be inconsistent; see the log`);

@@ -8,9 +8,12 @@ import { join, sep } from 'node:path';
 import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
-import { asError } from '../../errors.ts';
+import { asError, explained } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
+import { sandboxOf } from '../../platform/sandbox.ts';
+import { readMounts } from '../../util/mounts.ts';
+import { accessAdviceOf, staleMountsOf } from './access.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -29,8 +32,14 @@ export type FileObserver = (path: string, content: Buffer) => void;
 export interface FileProblem {
   readonly path: string;
   readonly reason: string;
+  /** How to give the service or the pod access, if its sandbox can be the cause. */
+  readonly advice?: string | undefined;
   /** `changed`: stored, but possibly inconsistent. `skipped`: omitted on purpose, such as a socket. */
   readonly kind: 'unread' | 'changed' | 'skipped';
+}
+
+export function reasonWithAdvice({ reason, advice }: FileProblem): string {
+  return explained({ message: reason, hint: advice });
 }
 
 interface FoundEntry {
@@ -75,6 +84,8 @@ export class FilesReader {
       else if (await this.#find(path, found)) this.paths.push(path);
     }
     for (const each of found.values()) yield* this.#entry(each);
+    for (const path of staleMountsOf(paths, await readMounts()))
+      this.#report(path, 'the host has replaced it since it was mounted: restart the service or the pod', 'changed');
     yield TAR_END;
   }
 
@@ -178,7 +189,8 @@ export class FilesReader {
   #fail(path: string, thrown: unknown): void {
     this.#signal.throwIfAborted();
     const { code } = thrown as NodeJS.ErrnoException;
-    this.#report(path, isTimeUp(this.#limited) ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message));
+    const reason = isTimeUp(this.#limited) ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message);
+    this.problems.push({ path, reason, kind: 'unread', advice: accessAdviceOf(path, code, sandboxOf()) });
   }
 
   #timeoutReason(): string {

@@ -1,6 +1,6 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { findFilesGap } from './completeness.ts';
@@ -33,6 +33,16 @@ test('of a shared directory, only the files that flags name and the key of the C
   const needed = ['/keys/root.pem', '/keys/root-key.pem', '/keys/a.crt', '/keys/a.key'];
   touch(...needed, '/keys/log', '/keys/website.key');
   expect(await select()).toMatchObject({ paths: needed, unlisted: needed });
+});
+
+test.each([
+  ['STATE_DIRECTORY', ['/root/sa.key']],
+  ['KUBERNETES_SERVICE_HOST', ['/root/sa.key', '/srv/tokens.csv']],
+])('with %s, a file that the sandbox may hide is not silently omitted', async (variable, paths) => {
+  addApiServer('--service-account-signing-key-file=/root/sa.key --token-auth-file=/srv/tokens.csv');
+  for (const name of [variable, 'INVOCATION_ID']) vi.stubEnv(name, 'set');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect((await select()).paths).toEqual(paths);
 });
 
 test('a file is stored that a symlink leads out of /etc/kubernetes', async () => {

@@ -6,6 +6,7 @@ import { asError } from '../../errors.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { isMissing } from '../../platform/instances/files.ts';
 import { type FlagFile, listFlagFiles } from '../../platform/instances/flag-files.ts';
+import { mayBeHiddenIn, sandboxOf } from '../../platform/sandbox.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { caKeyPathOf } from './completeness.ts';
@@ -64,8 +65,9 @@ async function selectByFlags(
 
   const unlisted: string[] = [];
   const wanted = flagFiles.flatMap(({ flag, path }) => (CA_FLAG.test(flag) ? [path, caKeyPathOf(path)] : [path]));
-  // A pod sees only the files that are mounted into it.
-  for (const file of await keepExisting(wanted, root)) {
+  // A file that only seems to be missing stays selected, so that the backup reports it.
+  const mayBeHidden = flagFiles.map(({ path }) => path).filter((path) => mayBeHiddenIn(sandboxOf(), path));
+  for (const file of [...(await keepExisting(wanted, root)), ...mayBeHidden]) {
     if ([...paths, ...unlisted].some((path) => isWithin(file, path))) continue;
     if (OWN_CERTIFICATES.test(dirname(file))) paths.push(dirname(file));
     else unlisted.push(file);

@@ -23,6 +23,8 @@ import { isObject } from '../../kubernetes/json.ts';
 import { visitLiveKeys } from '../../mvcc/integrity-scan/visit-live-keys.ts';
 import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { findApiServerFile } from '../../platform/encryption-config.ts';
+import { readKeysCredential, withKeysAdvice } from '../../platform/encryption-credential.ts';
+import { sandboxOf } from '../../platform/sandbox.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { AttemptResult } from '../take/snapshot/attempt.ts';
 import { FilesReader } from '../files/read.ts';
@@ -77,10 +79,20 @@ export async function findRequirements(
   if (needs?.configuration?.stored === 'no' && cluster.kubernetes.checkFiles)
     warn(
       'encryption-config-not-stored',
-      `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: add it to backup.files, or set kubernetes.checkFiles: false if you keep it elsewhere`,
+      `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: ${storingAdviceOf(needs.configuration.path)}, or set kubernetes.checkFiles: false if you keep it elsewhere`,
     );
   if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
   return needs;
+}
+
+function storingAdviceOf(path: string): string {
+  if (sandboxOf() !== 'pod') return 'add it to backup.files';
+  return `in the Helm chart, set controlPlane.backupFiles=true and controlPlane.encryptionConfig=${path}`;
+}
+
+/** Names the setting that selects the file. */
+function settingName(): string {
+  return sandboxOf() === 'pod' ? "the Helm chart's controlPlane.encryptionConfig" : 'kubernetes.encryptionConfig';
 }
 
 const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
@@ -140,7 +152,7 @@ async function checkRequirements(
   if (keys.length === 0 && compared.length === 0) return unread;
   return {
     ...(where === undefined || keys.length === 0 ? {} : { configuration: where }),
-    ...(isUntried ? { untried: untried ?? 'the encryption configuration of the API server is not known' } : {}),
+    ...(isUntried ? { untried: untried ?? withKeysAdvice('the encryption configuration of the API server is not known', undefined) } : {}),
     ...(keys.length === 0 ? {} : { keys }),
     ...(compared.length === 0 ? {} : { files: compared }),
   };
@@ -157,15 +169,17 @@ async function findConfiguration(options: RequirementsOptions): Promise<FoundCon
   if (used?.text !== undefined && used.text !== first.text)
     options.warn(
       'encryption-config-unused',
-      `the keys in ${path} were tested, but the API server uses ${used.path}, which differs: correct or remove kubernetes.encryptionConfig`,
+      `the keys in ${path} were tested, but the API server uses ${used.path}, which differs: correct or remove ${settingName()}`,
     );
   if (other !== undefined && found.some(({ text }) => text !== first.text))
     return {
-      untried: `${first.path} and ${other.path} are both encryption configurations: set the one that the API server uses in kubernetes.encryptionConfig`,
+      untried: `${first.path} and ${other.path} are both encryption configurations: set the one that the API server uses in ${settingName()}`,
     };
   try {
     const configuration = parseConfiguration(first.text);
-    const stored = files?.isStored(first.path) === true ? 'yes' : 'no';
+    // A credential has another path than the file that it was copied from.
+    const hasStoredCopy = files?.configurations.some(({ text }) => text === first.text) === true;
+    const stored = files?.isStored(first.path) === true || hasStoredCopy ? 'yes' : 'no';
     return { where: { host: hostname(), path: path ?? first.path, stored }, configuration };
   } catch (error) {
     return { untried: `${first.path} is not a valid encryption configuration: ${asError(error).message}` };
@@ -190,9 +204,12 @@ async function findUsedFile({ urls, files, context }: RequirementsOptions): Prom
     return [[...exact, ...stored].find(({ text }) => text === used.text) ?? { path: named[0]!, text: used.text }];
   if (exact.length > 0) return exact;
   if (named.length > 0)
-    return `${named[0]}, which the API server uses, ${used === undefined ? '' : 'cannot be read and '}is not stored with the backup`;
+    return withKeysAdvice(
+      `${named[0]}, which the API server uses, ${used === undefined ? '' : 'cannot be read and '}is not stored with the backup`,
+      named[0],
+    );
   if (stored.length === 0) return [];
-  return `no --encryption-provider-config of an API server names ${stored[0]!.path}: if it is in use, set kubernetes.encryptionConfig`;
+  return `no --encryption-provider-config of an API server names ${stored[0]!.path}: if it is in use, set ${settingName()}`;
 }
 
 /**
@@ -209,8 +226,10 @@ async function readConfigured(
   );
   for await (const _ of reader.read([path]));
   if (found.length === 1) return found;
+  const copy = await readKeysCredential(path);
+  if (copy !== undefined) return [{ path, text: copy }];
   const reason = reader.problems[0]?.reason ?? 'it is not a regular file';
-  return `${path} cannot be read: ${reason}`;
+  return withKeysAdvice(`${path} cannot be read: ${reason}`, path);
 }
 
 /** Compares the control plane files with what the cluster has published. */
