@@ -10,6 +10,8 @@ import { backUpEachCluster, type BackupResult } from './backup.ts';
 import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
 import type { BackupRequest } from './take/backup-run.ts';
+import { sandboxOf } from '../platform/sandbox.ts';
+import { recordAttempt } from './failed-attempts.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;
@@ -25,7 +27,22 @@ export async function backUpWithoutDaemon(
   context: JobContext,
 ): Promise<BackupAndPruning> {
   const { backup } = clusterOf(context.config, request.cluster);
-  return withStores(context.config, backup.stores, context.logger, (stores) => backUpTo(stores, request, { prune }, context));
+  try {
+    const taken = await withStores(context.config, backup.stores, context.logger, (stores) =>
+      backUpTo(stores, request, { prune }, context),
+    );
+    await recordIfScheduled(request, undefined, context);
+    return taken;
+  } catch (error) {
+    if (!context.signal.aborted) await recordIfScheduled(request, asError(error), context);
+    throw error;
+  }
+}
+
+/** An operator sees the outcome of a command, but not that of a timer's service. */
+async function recordIfScheduled({ cluster }: BackupRequest, error: Error | undefined, { config, now, logger }: JobContext): Promise<void> {
+  if (sandboxOf() !== 'service') return;
+  await recordAttempt({ stateDir: config.stateDir, cluster, atMs: now().getTime(), isService: true, error }, logger);
 }
 
 export async function backUpTo(

@@ -18,6 +18,8 @@ import type { StateFile } from './state-files.ts';
 export interface ScheduleContext extends ClusterContext {
   readonly postBackupTasks: PostBackupTasks;
   readonly stateFile: StateFile<SlotState>;
+  /** Saves the outcome of a backup for commands. The error is undefined after a success. Never rejects. */
+  readonly saveAttempt: (error: WardenError | undefined) => Promise<void>;
   /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
   readonly onNoSpace: () => void;
 }
@@ -320,6 +322,7 @@ export class BackupSchedule {
       logger.warn({ error }, LOG_MESSAGES.backupStopped);
       return;
     }
+    this.#saveAttempt(error);
     if (error.code === 'job-crashed' || error.code === 'job-stalled') postBackupTasks.requireSweep();
     // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
     // backup age raises one.
@@ -337,6 +340,7 @@ export class BackupSchedule {
     this.#failures = 0;
     this.#lastError = undefined;
     this.#lastSuccessMs = clock.now();
+    this.#saveAttempt(undefined);
     recordBackup(metrics, this.#config.name, result);
     if (warnings.some(({ code }) => code === 'nospace-armed')) onNoSpace();
     if (outcome === 'skipped') {
@@ -393,6 +397,10 @@ export class BackupSchedule {
     const error = await sendHeartbeat(heartbeatUrl, this.#heartbeatTimeout.signal);
     metrics.add('etcd_warden_messages_total', { receiver: 'heartbeat', outcome: error === undefined ? 'ok' : 'failed' });
     if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');
+  }
+
+  #saveAttempt(failure: WardenError | undefined): void {
+    this.#saving = this.#saving.then(() => this.#context.saveAttempt(failure));
   }
 
   /** Saves the state without the slot of the running backup, so that the daemon retakes this backup after a crash. */

@@ -28,6 +28,8 @@ import { drillStateFile, slotStateFile, type StoreIds } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
+import { recordAttempt } from '../../backup/failed-attempts.ts';
+import { sandboxOf } from '../../platform/sandbox.ts';
 
 export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
   readonly startLeadership: StartLeadership;
@@ -103,6 +105,8 @@ export class ClusterController {
       ...context,
       postBackupTasks: this.#postBackupTasks,
       stateFile: slotStateFile(stateDir, name, storeIds),
+      saveAttempt: (error) =>
+        recordAttempt({ stateDir, cluster: name, atMs: ports.clock.now(), isService: sandboxOf() === 'service', error }, ports.logger),
       onNoSpace: () => void this.observe(),
     });
     this.#repair = new Repair(config, { ...context, postBackupTasks: this.#postBackupTasks, schedule: this.#schedule });

@@ -23,7 +23,8 @@ export function listedFactsOf(inventory: BackupInventory): Omit<BackupFacts, 'dr
 export function assessBackups(facts: HostBackupFacts, nowMs: number): { readonly counted: BackupFacts; readonly findings: Finding[] } {
   const counted = isOneCopyEnough(facts) ? countingOneCopy(facts) : facts;
   const findings = [...evaluateBackups(counted, nowMs), ...evaluateGaps(facts.inventory?.window, facts.changesKeepMs, nowMs)];
-  const { takenBy } = facts;
+  const { takenBy, serviceFailures = [] } = facts;
+  findings.push(...serviceFailures);
   if (takenBy.kind === 'watched')
     return { counted, findings: findings.map((each) => forWatchedCluster(each, takenBy.cluster, takenBy.file)) };
   if (takenBy.kind !== 'other-host') return { counted, findings };

@@ -24,6 +24,8 @@ export interface ClusterFacts {
 /** The backups, as one host finds them. */
 export interface HostBackupFacts extends BackupFacts {
   readonly takenBy: BackupTaker;
+  /** What a command finds out about the scheduled backups of this host. A daemon counts its own failures. */
+  readonly serviceFailures?: readonly Finding[];
   /** `changes.keep`. Undefined without a change log. */
   readonly changesKeepMs?: number | undefined;
 }

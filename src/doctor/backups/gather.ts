@@ -13,6 +13,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { listedFactsOf } from '../assessment/backups.ts';
 import type { BackupTaker, HostBackupFacts } from '../assessment/facts.ts';
+import { findServiceFailures } from './service-failures.ts';
 
 export interface BackupSources extends Listing {
   readonly cluster: ClusterConfig;
@@ -45,7 +46,8 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
     changesKeepMs: cluster.changes.keepMs,
     drills: { enabled: areDrillsScheduled, maxAgeMs: cluster.drill.maxAgeMs, stores: inventory.drills },
   };
-  return { facts, inventory, notes };
+  const serviceFailures = await findServiceFailures(catalog.cluster, facts, context);
+  return { facts: { ...facts, serviceFailures }, inventory, notes };
 }
 
 function backupTakerOf(elected: Holder | undefined): BackupTaker {

@@ -347,6 +347,16 @@ describe.concurrent.for([
     await daemon.done;
   });
 
+  test('a failed run leaves no state that keeps the next backup from working', async (context) => {
+    const host = new Host(context);
+    await host.startEtcd('original');
+    writeFileSync(host.store, 'not a directory');
+    context.expect((await host.attempt(before, 'run', '--once')).code).not.toBe(0);
+    rmSync(host.store);
+    await host.backUp(after);
+    context.expect(JSON.stringify(await host.run(after, 'status'))).not.toContain('backup-failed');
+  });
+
   test('the output of config print is a configuration with the same values', async (context) => {
     const host = new Host(context, { changes: { keep: '1d' } });
     const [unused] = await freePorts(1);

@@ -1,0 +1,66 @@
+/** Tells `status` and `doctor` that the scheduled backups of this host fail, or that their unit cannot run. */
+import { type FailedAttempts, readFailedAttempts } from '../../backup/failed-attempts.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
+import type { JobContext } from '../../context.ts';
+import { exists } from '../../platform/instances/files.ts';
+import { splitWords } from '../../platform/instances/unit-syntax.ts';
+import { type Properties, showUnits } from '../../platform/start/tools.ts';
+import { formatAgo } from '../../util/units.ts';
+import type { HostBackupFacts } from '../assessment/facts.ts';
+import type { Finding } from '../types.ts';
+import { failureText } from './facts.ts';
+
+type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'>;
+
+const UNITS = ['etcd-warden.service', 'etcd-warden-once.service', 'etcd-warden-backup.service'];
+const CONFIG_ASSIGNMENT = 'ETCD_WARDEN_CONFIG=';
+const INVALID_CONFIG_STATUS = 2;
+/** From here on, an exit status means that the binary did not run, or was killed. */
+const FIRST_START_FAILURE_STATUS = 126;
+
+export async function findServiceFailures(cluster: string, backups: KnownBackups, { config, now, signal }: JobContext): Promise<Finding[]> {
+  const attempts = await readFailedAttempts(config.stateDir, cluster);
+  const mayBeService = config.file !== undefined && (await exists('/run/systemd/system'));
+  const units = mayBeService ? await showUnits(UNITS, signal) : [];
+  const ownUnits = units.filter((unit) => configFileOf(unit) === config.file);
+  return [...evaluateFailedAttempts(attempts, backups, now().getTime()), ...ownUnits.flatMap(evaluateUnit)];
+}
+
+/** A newer backup alone does not end the finding, because root may have taken it. */
+export function evaluateFailedAttempts(attempts: FailedAttempts | undefined, backups: KnownBackups, nowMs: number): Finding[] {
+  if (attempts === undefined) return [];
+  const { count, atMs, isService = false } = attempts;
+  const hasNewerBackup = backups.newestComplete !== undefined && backups.newestComplete.timeMs > atMs;
+  const hasStoppedTrying = backups.takenBy.kind === 'other-host' || nowMs - atMs > backups.maxAgeMs;
+  if (hasNewerBackup && (hasStoppedTrying || !isService)) return [];
+
+  const which = count > 1 ? `the last ${count} backup attempts` : 'the last backup attempt';
+  const who = isService ? "this host's service" : '`etcd-warden run` on this host';
+  const measured = `${which} of ${who} failed (${formatAgo(nowMs - atMs)}): ${failureText(attempts)}`;
+  const remedy = "Fix the reported cause, which may exist only in the service's sandbox. Its next backup clears this finding.";
+  return [{ code: 'backup-failed', measured, ...(isService && { remedy }) }];
+}
+
+/** Reports the failures that a unit cannot record itself. */
+function evaluateUnit(unit: Properties): Finding[] {
+  const [name = ''] = unit('Id');
+  const [result] = unit('Result');
+  const status = Number(unit('ExecMainStatus')[0]);
+  const isFailing = unit('ActiveState')[0] === 'failed' || unit('SubState')[0] === 'auto-restart';
+  const hasEndedItself = result === 'exit-code' && status !== INVALID_CONFIG_STATUS && status < FIRST_START_FAILURE_STATUS;
+  const isFinishedRun = unit('Type')[0] === 'oneshot' && hasEndedItself;
+  if (!isFailing || isFinishedRun) return [];
+  return [
+    {
+      code: 'backup-failed',
+      subject: name,
+      measured: `${name}, which takes the backups, has failed (${result}, status ${status}): see \`journalctl -u ${name}\``,
+      remedy: 'Fix the cause in the journal, then start the unit again.',
+    },
+  ];
+}
+
+function configFileOf(unit: Properties): string {
+  const assignments = unit('Environment').flatMap(splitWords);
+  return assignments.findLast((each) => each.startsWith(CONFIG_ASSIGNMENT))?.slice(CONFIG_ASSIGNMENT.length) ?? DEFAULT_FILE;
+}
