@@ -77,7 +77,7 @@ export class Leftovers {
     const openCount = found.length - closed.length;
     if (closed.length === 0) return openCount;
 
-    const catalog = await this.#readCatalog();
+    const catalog = await this.#listBackups();
     const staying: Leftover[] = [];
     for (const leftover of closed) {
       // Another daemon of this cluster may upload the file at the same time.
@@ -108,7 +108,7 @@ export class Leftovers {
     return found;
   }
 
-  #readCatalog(): Promise<Catalog> {
+  #listBackups(): Promise<Catalog> {
     const { config, logger } = this.#context;
     const { name, backup, changes } = this.#cluster;
     const options = { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS };
