@@ -107,7 +107,7 @@ test('autobase: recover checks the binary behind a shell, and says how to leave 
     `etcdctl put /service/pg/leaderboard 1; etcdctl put /service/pg/leader pg1 --lease "$(etcdctl lease grant 900 | cut -d ' ' -f 2)"`,
   );
   await host.sh('etcd-warden backup --to /var/store');
-  const ofRunningMember = await recover(host, ['--from-data-dir', '/var/lib/etcd', '--dry-run']);
+  const ofRunningMember = await recover(host, ['--from-data-dir', '/var/lib/etcd/default', '--dry-run']);
   expect(ofRunningMember).toContain('/service/pg/leader. Do not delete');
   expect(ofRunningMember).not.toContain('etcdctl del');
   const screen = await recover(host, source);
