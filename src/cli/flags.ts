@@ -1,9 +1,10 @@
 /** Flags that several commands share or show in their help. */
+import { NOTIFY_KINDS, urlOptionOf } from '../config/options/channels.ts';
 
 /** These flags connect and authenticate to etcd. */
 export const ETCD_FLAGS = ['endpoints', 'cacert', 'cert', 'key', 'tls-server-name', 'user', 'password-file'];
 export const RETENTION_FLAGS = ['keep-last', 'keep-hourly', 'keep-daily', 'keep-weekly', 'keep-monthly', 'keep-yearly', 'keep-within'];
-export const RECEIVER_FLAGS = ['webhook', 'alertmanager', 'slack', 'dingtalk', 'feishu', 'wecom'].map((kind) => `notify-${kind}-url-file`);
+export const RECEIVER_FLAGS = NOTIFY_KINDS.map((kind) => `${urlOptionOf(kind).flag}-file`);
 
 /** The help of --cluster in the commands that write backups. */
 export const NAMES_CLUSTER = { cluster: 'a cluster of the configuration file; without a file, the name to give it (default: default)' };

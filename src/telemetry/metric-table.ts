@@ -206,7 +206,7 @@ export const METRICS = {
   etcd_warden_messages_total: counter(
     'Notifications and heartbeats by outcome; the daemon retries failed notifications.',
     ['receiver', 'outcome'],
-    'receiver: webhook, alertmanager, slack, dingtalk, feishu, wecom, heartbeat; outcome: ok, failed',
+    'receiver: the kind of a notification channel, such as slack, or heartbeat; outcome: ok, failed',
   ),
   etcd_warden_jobs_running: gauge('Number of running jobs.', []),
   etcd_warden_jobs_queued: gauge('Number of queued jobs.', []),

@@ -1,13 +1,12 @@
 /** Builds the top level of the configuration. */
 import { isLoopback } from '../formats/endpoint.ts';
+import { NOTIFY_KINDS, type NotifyKind, secretOptionOf, urlOptionOf } from '../options/channels.ts';
 import { DAEMON_OPTIONS } from '../options/daemon.ts';
 import type { Section } from './section.ts';
 import type { Secret } from '../values.ts';
 
-export const NOTIFY_KINDS = ['webhook', 'alertmanager', 'slack', 'dingtalk', 'feishu', 'wecom'] as const;
-
 export interface Receiver {
-  readonly kind: (typeof NOTIFY_KINDS)[number];
+  readonly kind: NotifyKind;
   /** This is a secret because the URL often contains a key. */
   readonly url: Secret;
   /** The bearer token of a webhook, or the signing secret of a chat bot. */
@@ -27,19 +26,13 @@ export function buildDaemon(section: Section) {
   return { ...values, notify: { receivers: buildReceivers(section), afterMs: notify.afterMs, repeatMs: notify.repeatMs } };
 }
 
-/** Some receivers verify a token or a signature on each notification. */
-const RECEIVER_SECRETS: Readonly<Record<string, string>> = {
-  webhook: 'notify.webhookToken',
-  dingtalk: 'notify.dingtalkSecret',
-  feishu: 'notify.feishuSecret',
-};
-
 function buildReceivers(section: Section): readonly Receiver[] {
   return NOTIFY_KINDS.flatMap((kind) => {
-    const url = section.secret(`notify.${kind}Url`);
-    const path = RECEIVER_SECRETS[kind];
+    const urlPath = urlOptionOf(kind).path;
+    const url = section.secret(urlPath);
+    const path = secretOptionOf(kind)?.path;
     if (url !== undefined) return [{ kind, url, secret: path === undefined ? undefined : section.secret(path) }];
-    for (const each of path === undefined ? [] : [path, `${path}File`]) section.allowOnlyIf(false, each, `notify.${kind}Url as well`);
+    for (const each of path === undefined ? [] : [path, `${path}File`]) section.allowOnlyIf(false, each, `${urlPath} as well`);
     return [];
   });
 }

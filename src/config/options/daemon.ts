@@ -1,5 +1,6 @@
 /** Top-level options: the daemon itself, and the receivers of its notifications. */
-import { validateToken, validateUrl } from '../formats/secret-validators.ts';
+import { validateToken } from '../formats/secret-validators.ts';
+import { CHANNEL_OPTIONS } from './channels.ts';
 import type { Option } from './option.ts';
 
 export const DAEMON_OPTIONS = [
@@ -120,45 +121,7 @@ export const DAEMON_OPTIONS = [
     default: false,
     doc: 'Also watch every cluster that has backups in the stores but is not listed in `clusters`, which may then be empty (docs/watch.md).',
   },
-  {
-    path: 'notify.webhookUrl',
-    format: 'secret',
-    validate: validateUrl,
-    doc: 'Webhook URL that receives a JSON notification for each problem (docs/messages.md).',
-    flag: 'notify-webhook-url',
-  },
-  { path: 'notify.webhookToken', format: 'secret', doc: 'Bearer token for `notify.webhookUrl`.', flag: 'notify-webhook-token' },
-  {
-    path: 'notify.alertmanagerUrl',
-    format: 'secret',
-    validate: validateUrl,
-    doc: 'Alertmanager URL, such as `http://alertmanager:9093`. It may contain a user name and password.',
-    flag: 'notify-alertmanager-url',
-  },
-  {
-    path: 'notify.slackUrl',
-    format: 'secret',
-    validate: validateUrl,
-    doc: 'Incoming webhook URL of Slack or a compatible service.',
-    flag: 'notify-slack-url',
-  },
-  {
-    path: 'notify.dingtalkUrl',
-    format: 'secret',
-    validate: validateUrl,
-    doc: 'Webhook URL of a DingTalk bot.',
-    flag: 'notify-dingtalk-url',
-  },
-  { path: 'notify.dingtalkSecret', format: 'secret', doc: 'Signing secret of the DingTalk bot (`SEC…`).', flag: 'notify-dingtalk-secret' },
-  {
-    path: 'notify.feishuUrl',
-    format: 'secret',
-    validate: validateUrl,
-    doc: 'Webhook URL of a Feishu or Lark bot.',
-    flag: 'notify-feishu-url',
-  },
-  { path: 'notify.feishuSecret', format: 'secret', doc: 'Signing secret of the Feishu or Lark bot.', flag: 'notify-feishu-secret' },
-  { path: 'notify.wecomUrl', format: 'secret', validate: validateUrl, doc: 'Webhook URL of a WeCom bot.', flag: 'notify-wecom-url' },
+  ...CHANNEL_OPTIONS,
   {
     path: 'notify.after',
     format: 'duration',
