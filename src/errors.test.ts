@@ -1,15 +1,13 @@
-import { readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { expectGenerated } from '../test/support/generated-page.ts';
 import { asError, ERRORS, WardenError, withRetryNote } from './errors.ts';
-
-const DOCUMENT = new URL('../docs/errors.md', import.meta.url);
 
 function renderDocument(): string {
   const exits = [...new Set(Object.values(ERRORS).map(({ exit }) => exit))].sort((a, b) => a - b);
   const lines = [
     '# Errors and exit codes',
     '',
-    'Error codes and exit codes are stable, so scripts and alerts can rely on them. This page is generated from `src/errors.ts` by `UPDATE_DOCS=1 npm run test:unit`.',
+    'Error codes and exit codes are stable, so scripts and alerts can rely on them. This page is generated from `src/errors.ts` by `npm run generate`.',
     '',
     '| exit code | meaning |',
     '|---|---|',
@@ -43,8 +41,7 @@ const EXIT_CODE_LABELS: Readonly<Record<number, string>> = {
 
 describe('errors', () => {
   test('docs/errors.md lists every code with its exit code', () => {
-    if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, renderDocument());
-    expect(readFileSync(DOCUMENT, 'utf8')).toBe(renderDocument());
+    expectGenerated('docs/errors.md', renderDocument());
   });
 
   test('every exit code is documented', () => {

@@ -118,7 +118,7 @@ function introduction(common: readonly ShownOption[]): string[] {
   return [
     `# ${TITLE}`,
     '',
-    '`UPDATE_DOCS=1 npm run test:unit` generates this page from `src/cli/commands`.',
+    '`npm run generate` generates this page from `src/cli/commands`.',
     '',
     '    etcd-warden COMMAND [ARGUMENT] [OPTIONS]',
     '',

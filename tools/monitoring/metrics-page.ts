@@ -5,7 +5,7 @@ const HEADER = `# Metrics
 
 \`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) returns metrics in the Prometheus text format. Names and labels are stable within a major version. Ready-made [alerts](alerts.md) use these metrics.
 
-<!-- Generated from src/telemetry/metric-table.ts by \`UPDATE_DOCS=1 npm run test:unit\`. -->
+<!-- Generated from src/telemetry/metric-table.ts by \`npm run generate\`. -->
 
 | metric | type | labels | meaning |
 |---|---|---|---|

@@ -8,7 +8,7 @@ import { WATCHED, WATCHED_OPTIONS } from './watched.ts';
 
 const INTRODUCTION = `# Configuration
 
-<!-- Generated from src/config: \`bin/etcd-warden config docs > docs/configuration.md\` -->
+<!-- Generated from src/config: \`npm run generate\` -->
 
 Start with the example \`config/etcd-warden.yaml\`. Then check it:
 

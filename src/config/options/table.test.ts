@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { expectGenerated } from '../../../test/support/generated-page.ts';
 import { docsMarkdown } from './docs.ts';
 import { flagOptions } from './flags.ts';
 import { FORMATS } from '../formats/value-formats.ts';
@@ -57,8 +58,8 @@ describe('the option table', () => {
 });
 
 describe('the option documentation', () => {
-  test('docs/configuration.md is up to date; otherwise run `bin/etcd-warden config docs > docs/configuration.md`', () => {
-    expect(readFileSync(join(ROOT, 'docs/configuration.md'), 'utf8')).toBe(docsMarkdown());
+  test('docs/configuration.md is up to date', () => {
+    expectGenerated('docs/configuration.md', docsMarkdown());
   });
 
   test('config/etcd-warden.yaml is valid', () => {

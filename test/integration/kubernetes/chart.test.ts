@@ -233,7 +233,7 @@ describe('the chart', () => {
 
   test('has up-to-date documentation, schema, alerts and plain manifests', () => {
     for (const [path, text] of Object.entries(chartFiles()))
-      expect(readFileSync(join(ROOT, path), 'utf8'), `\`node tools/kubernetes/chart.ts\` writes ${path}`).toBe(text);
+      expect(readFileSync(join(ROOT, path), 'utf8'), `\`npm run generate\` writes ${path}`).toBe(text);
   });
 
   test('installs the release that it belongs to', () => {
