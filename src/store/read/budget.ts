@@ -6,8 +6,8 @@ export interface ReadBudget {
   readonly bytes: number;
 }
 
-/** An operator is waiting. With round trips of 100 ms, this reads 640 small objects or up to 320 MiB per second. */
-const FOREGROUND: ReadBudget = { requests: 64, bytes: 32 << 20 };
+/** An operator is waiting. With round trips of 100 ms, this reads up to 1 280 small objects or 320 MiB per second. */
+const FOREGROUND: ReadBudget = { requests: 128, bytes: 32 << 20 };
 /** Several jobs run at once within the memory limit of the daemon, and may share a link with etcd. */
 const BACKGROUND: ReadBudget = { requests: 8, bytes: 8 << 20 };
 

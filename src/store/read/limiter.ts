@@ -8,6 +8,8 @@ import type { Diagnosis } from '../faults.ts';
 const INITIAL_LIMIT = 8;
 /** After a slower read, more concurrency would only lengthen the queues of a thin link. */
 const QUICK_READ_MS = 2_000;
+/** Otherwise a store that allows one read at a time would reject every second attempt. */
+const MIN_READS_PER_RAISE = 16;
 /** This is enough to halve the highest limit down to one. */
 const MAX_EXCUSED_FAILURES = 8;
 /** Too Many Requests, and the status of `SlowDown` and `ServerBusy`. */
@@ -65,9 +67,9 @@ export class ReadLimiter {
     this.#admitWaiting();
   }
 
-  /** The limit doubles with each round trip until the first congestion, and then grows by one. */
+  /** The limit doubles with each round trip until the first congestion, and then grows by at most one. */
   raise(): void {
-    const step = this.#reductions === 0 ? 1 : 1 / this.#limit;
+    const step = this.#reductions === 0 ? 1 : 1 / Math.max(this.#limit, MIN_READS_PER_RAISE);
     this.#limit = Math.min(this.#limit + step, this.#maxLimit);
   }
 

@@ -43,6 +43,6 @@ describe('reading ahead', () => {
     const reader = readAhead(ITEMS, read, OPTIONS);
     await reader.next();
     await reader.return();
-    expect(ended).toEqual([0, 1, 2, 3]);
+    expect(ended).toEqual(ITEMS.slice(0, 8));
   });
 });

@@ -1,13 +1,13 @@
 /** The ordered, bounded read-ahead for everything that is read from stores: ranges, segments and backups. */
 import { readBudget, type ReadBudget } from './budget.ts';
 
-const INITIAL_WINDOW = 4;
+const INITIAL_WINDOW = 8;
 
 export interface ReadAheadOptions<Item> {
   readonly signal: AbortSignal;
   /** The memory that the read of an item takes. An item that exceeds the budget is read alone. */
   readonly bytesOf: (item: Item) => number;
-  readonly budget?: ReadBudget;
+  readonly budget?: ReadBudget | undefined;
 }
 
 interface StartedRead<Result> {
@@ -44,12 +44,13 @@ export async function* readAhead<Item, Result>(
   }
 
   try {
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       signal.throwIfAborted();
       fillWindow();
       const due = started.shift();
       if (due === undefined) return;
-      if (!due.isSettled) window = Math.min(2 * window, budget.requests);
+      // Every caller waits for the first result, however near the store is.
+      if (!isFirst && !due.isSettled) window = Math.min(2 * window, budget.requests);
       yield await due.result;
       heldBytes -= due.bytes;
     }
