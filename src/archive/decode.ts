@@ -175,7 +175,7 @@ export function unshared(bytes: Buffer): Buffer<ArrayBuffer> {
   return copy;
 }
 
-export function decodeStream(store: Store, key: string, options: OpenOptions): AsyncGenerator<Buffer> {
+export function decodeStream(store: Pick<Store, 'stream'>, key: string, options: OpenOptions): AsyncGenerator<Buffer> {
   return decodeBytes(store.stream(key, options), key, options);
 }
 

@@ -1,14 +1,15 @@
 /** Verifies what point-in-time recovery reads from each store: every segment of the change log, and its base backups. */
 import { sourcesOf } from '../catalog/copies.ts';
-import { inParallel } from '../catalog/small-objects.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges } from '../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../changes/pending-segments.ts';
 import { neededBackups, obsoleteSegments } from '../changes/retention.ts';
 import { coverage, isCovered, type RevisionRange, type Segment } from '../changes/segments/segments.ts';
 import { lostSegments, type StoredSegment } from '../changes/segments/stored-segments.ts';
+import { decodingBytesOf } from '../changes/segments/prefetch.ts';
 import type { JobContext } from '../context.ts';
 import { errorDetails } from '../errors.ts';
+import { readAhead } from '../store/read/read-ahead.ts';
 import type { Store } from '../store/types.ts';
 import { type ChangeLogLine, changeLogLineOf, type CheckedSegment } from './change-log-result.ts';
 import type { VerifyLevel } from './reread.ts';
@@ -32,8 +33,8 @@ interface Listing {
   readonly changes: ClusterChanges;
 }
 
-/** Most segments are small, so the latency of requests dominates. */
-const CONCURRENT_READS = 4;
+/** A directory has no round trips to hide, so this only keeps the CPUs busy. */
+const DIRECTORY_BUDGET = { requests: 4, bytes: Infinity };
 /** After this many segments that could not be read, the store is probably down. */
 const MAX_UNREADABLE = 3;
 
@@ -95,7 +96,7 @@ async function verifySegments(
   const totalBytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   let bytes = 0;
   let unreadable = 0;
-  const results = await inParallel(segments, CONCURRENT_READS, signal, async (segment) => {
+  async function check(segment: Segment): Promise<CheckedSegment | undefined> {
     if (unreadable >= MAX_UNREADABLE) return undefined;
     const verdict = await verifySegment(segment, store, keys, context);
     if (verdict.kind === 'unreadable') unreadable += 1;
@@ -106,7 +107,9 @@ async function verifySegments(
     bytes += segment.bytes;
     progress({ step: 'read', message: `reading the change log on ${store.name}`, bytes, totalBytes, subject: store.name });
     return { segment, verdict };
-  });
+  }
+  const budget = store.kind === 'local' ? DIRECTORY_BUDGET : undefined;
+  const results = await Array.fromAsync(readAhead(segments, check, { signal, bytesOf: decodingBytesOf, budget }));
   return results.filter((result) => result !== undefined);
 }
 

@@ -7,6 +7,7 @@ import { release } from '../../store/release-buffer.ts';
 import type { Store } from '../../store/types.ts';
 import { readEntries, type SegmentEntry, completeEntries } from './frames.ts';
 import type { TimeMark } from '../point-in-time.ts';
+import { prefetchSegments, type SegmentCopy } from './prefetch.ts';
 import { readSignedDigest, verifyUnchanged } from './signature.ts';
 import type { StoredSegment } from './stored-segments.ts';
 
@@ -48,9 +49,9 @@ async function* readCopies<Part>(
   options: ReadSegmentOptions,
   read: (blocks: AsyncIterable<Buffer>, name: string) => AsyncIterable<Part>,
 ): AsyncGenerator<Part> {
-  for (const segment of segments) {
+  for await (const { segment, copies } of prefetchSegments(segments, options)) {
     let failure: Error | undefined;
-    for (const store of copiesOf(segment, options)) {
+    for (const store of copies) {
       if (failure !== undefined) options.note?.(`${failure.message}; reading the copy on ${store.name} instead`);
       try {
         const digest = options.trust && (await readTrustedDigest(store, segment, options.trust, options));
@@ -70,7 +71,7 @@ async function* readCopies<Part>(
 export async function areTrusted(segments: readonly StoredSegment[], options: ReadSegmentOptions): Promise<boolean> {
   const { trust } = options;
   if (trust === undefined) return true;
-  const isTrusted = async (store: Store, segment: StoredSegment): Promise<boolean> => {
+  const isTrusted = async (store: SegmentCopy, segment: StoredSegment): Promise<boolean> => {
     try {
       await readTrustedDigest(store, segment, trust, options);
       return true;
@@ -79,9 +80,12 @@ export async function areTrusted(segments: readonly StoredSegment[], options: Re
       return false;
     }
   };
-  for (const segment of segments) {
-    const copies = await Promise.all(copiesOf(segment, options).map((store) => isTrusted(store, segment)));
-    if (!copies.includes(true)) return false;
+  async function hasTrustedCopy(segment: StoredSegment, copies: readonly SegmentCopy[]): Promise<boolean> {
+    for (const copy of copies) if (await isTrusted(copy, segment)) return true;
+    return false;
+  }
+  for await (const { segment, copies } of prefetchSegments(segments, options)) {
+    if (!(await hasTrustedCopy(segment, copies))) return false;
   }
   return true;
 }
@@ -93,7 +97,7 @@ const digests = new WeakMap<Trust, Map<string, string>>();
  * A segment must be verified before its first change is used, because the signature comes last.
  * @throws WardenError `not-signed`
  */
-async function readTrustedDigest(store: Store, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
+async function readTrustedDigest(store: SegmentCopy, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
   const known = digests.get(trust) ?? new Map<string, string>();
   digests.set(trust, known);
   const name = `${store.name}/${segment.key}`;
@@ -137,10 +141,6 @@ export async function readMarks(segment: StoredSegment, options: ReadSegmentOpti
 export async function readFirstMark(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark | undefined> {
   for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') return entry;
   return undefined;
-}
-
-function copiesOf({ stores: names }: StoredSegment, { stores }: ReadSegmentOptions): readonly Store[] {
-  return stores.filter(({ name }) => names.includes(name));
 }
 
 /** Rethrows errors that another copy cannot fix. All copies are encrypted for the same recipients, so they need the same key. */

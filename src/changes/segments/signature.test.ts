@@ -6,12 +6,15 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { askSoleOwner } from '../../../test/support/backups/clearance.ts';
 import { GENERATION_ONE, GENERATION_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
+import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
 import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
+import type { Store } from '../../store/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { encodeHeader, encodeRecord, encodeTime, type SegmentEntry } from './frames.ts';
 import { joinSegments } from '../join/join.ts';
+import { prefetchSegments } from './prefetch.ts';
 import { readSegments } from './read-segments.ts';
 import { segmentKey } from './segments.ts';
 import { SegmentWriter, readSignedDigest } from './signature.ts';
@@ -97,6 +100,45 @@ describe('change log segments', () => {
     };
     await expect(read()).rejects.toMatchObject({ code: 'changed-meanwhile' });
     store.objects.set(key, { body, modified });
+  });
+});
+
+describe('signed segments in a bucket', () => {
+  const REVISIONS = Array.from({ length: 180 }, (_, index) => index + 1);
+  let keys: string[];
+  let revisionsRead: number[];
+  beforeEach(async () => {
+    keys = await Promise.all(REVISIONS.map((revision) => seed(revision, revision, trustedSigner)));
+    revisionsRead = [];
+  });
+
+  async function readFrom(...stores: Store[]): Promise<void> {
+    const { segments } = await readStoredChanges(stores, 'prod', signal);
+    for await (const entry of readSegments(segments, { stores, identities: undefined, signal, trust }))
+      if (entry.kind === 'time') revisionsRead.push(Number(entry.revision));
+  }
+
+  test('are read in order, with one request each', async () => {
+    const trips = new RoundTrips();
+    await readFrom(trips.through(store));
+    expect(revisionsRead).toEqual(REVISIONS);
+    expect(trips.requests).toBe(1 + REVISIONS.length);
+  });
+
+  test('take few consecutive round trips', async () => {
+    const trips = new RoundTrips();
+    const stores = [trips.through(store)];
+    const { segments } = await readStoredChanges([store], 'prod', signal);
+    expect(await Array.fromAsync(prefetchSegments(segments, { stores, signal }))).toHaveLength(REVISIONS.length);
+    expect(trips.consecutive).toBeLessThanOrEqual(8);
+  });
+
+  test('are read up to one that fails, and beyond it from another copy', async () => {
+    const failing: Store = { ...store, kind: 's3', get: (key, options) => store.get(key === keys[100] ? 'gone' : key, options) };
+    await expect(readFrom(failing)).rejects.toMatchObject({ code: 'changes-damaged' });
+    expect(revisionsRead.splice(0)).toEqual(REVISIONS.slice(0, 100));
+    await readFrom(failing, { ...store, name: 'b' });
+    expect(revisionsRead).toEqual(REVISIONS);
   });
 });
 

@@ -47,7 +47,7 @@ export class SegmentWriter {
  * @throws WardenError `changes-damaged`, `key-missing`, and store errors
  */
 export async function readSignedDigest(
-  store: Store,
+  store: Pick<Store, 'stream'>,
   { key, generationId, first, last }: Pick<Segment, 'key' | 'generationId' | 'first' | 'last'>,
   keys: ReadonlySet<string>,
   options: OpenOptions,

@@ -4,13 +4,21 @@
  * reported later decides.
  */
 import { findFirstDifference } from '../../changes/join/compare.ts';
+import { decodingBytesOf } from '../../changes/segments/prefetch.ts';
 import { readSegments, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { WardenError } from '../../errors.ts';
+import { readAhead } from '../../store/read/read-ahead.ts';
 import { maxOf } from '../../util/values.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
+
+interface Overlap {
+  readonly chosen: StoredSegment;
+  readonly other: StoredSegment;
+  readonly common: RevisionRange;
+}
 
 interface Conflict {
   readonly revision: bigint;
@@ -40,8 +48,12 @@ export async function resolveOverlaps(
   const hashes = new Map<StoredSegment, readonly bigint[]>();
   const damaged = new Set<StoredSegment>();
   // Only overlapping segments can replace each other.
-  for (const segment of all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last))) {
-    const found = await readHashRevisions(segment, options);
+  const overlapping = all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last));
+  const read = async (segment: StoredSegment, signal: AbortSignal) => ({
+    segment,
+    found: await readHashRevisions(segment, { ...options, signal }),
+  });
+  for await (const { segment, found } of readAhead(overlapping, read, { signal: options.signal, bytesOf: decodingBytesOf })) {
     if (found === undefined) damaged.add(segment);
     else hashes.set(segment, found);
   }
@@ -70,15 +82,20 @@ async function findConflicts(
   wanted: RevisionRange,
   options: ReadSegmentOptions,
 ): Promise<Conflict[]> {
-  const conflicts: Conflict[] = [];
+  const overlaps: Overlap[] = [];
   for (const other of usable.filter((each) => !chosen.includes(each)))
     for (const each of chosen) {
       const common = { first: maxOf(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
-      if (common.first > common.last) continue;
-      const revision = await findFirstDifference(readSegments([each], options), readSegments([other], options), common);
-      if (revision !== undefined) conflicts.push({ revision, chosen: each, other });
+      if (common.first <= common.last) overlaps.push({ chosen: each, other, common });
     }
-  return conflicts;
+  async function compare({ common, ...pair }: Overlap, signal: AbortSignal): Promise<Conflict[]> {
+    const reading = { ...options, signal };
+    const revision = await findFirstDifference(readSegments([pair.chosen], reading), readSegments([pair.other], reading), common);
+    return revision === undefined ? [] : [{ revision, ...pair }];
+  }
+  const bytesOf = (overlap: Overlap): number => decodingBytesOf(overlap.chosen) + decodingBytesOf(overlap.other);
+  const conflicts = await Array.fromAsync(readAhead(overlaps, compare, { signal: options.signal, bytesOf }));
+  return conflicts.flat();
 }
 
 /** The first hash after the difference decides, even if its revision is later than the requested revision. */
