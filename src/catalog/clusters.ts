@@ -108,16 +108,17 @@ export async function listClusters(
   { signal }: { readonly signal: AbortSignal },
 ): Promise<{ readonly clusters: readonly string[]; readonly unreachable: Catalog['unreachable'] }> {
   const clusters = new Set<string>();
-  const unreachable: { readonly store: string; readonly error: Error }[] = [];
-  for (const store of stores) {
+  async function listOn(store: Store): Promise<Catalog['unreachable']> {
     try {
       for await (const { name } of listStoreClusters(store, { signal, namesOnly: true })) clusters.add(name);
+      return [];
     } catch (thrown) {
       signal.throwIfAborted();
-      unreachable.push({ store: store.name, error: asError(thrown) });
+      return [{ store: store.name, error: asError(thrown) }];
     }
   }
-  return { clusters: [...clusters].sort(), unreachable };
+  const failures = await Promise.all(stores.map(listOn));
+  return { clusters: [...clusters].sort(), unreachable: failures.flat() };
 }
 
 export interface StoredCluster {

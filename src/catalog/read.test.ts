@@ -5,6 +5,7 @@ import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from 
 import { GENERATION_ONE, GENERATION_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
 import { manualClock } from '../../test/support/manual-clock.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
+import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { readCatalog } from './read.ts';
@@ -33,6 +34,14 @@ function setBody(store: MemoryStore, key: string, body: Buffer | string): void {
 }
 
 describe('the catalog', () => {
+  test('300 backups in a bucket take few consecutive round trips', async () => {
+    const store = memoryStore('s3');
+    for (let hour = 0; hour < 300; hour += 1) seedBackup([store], { time: new Date(Date.parse(AT_TEN) + hour * 3_600_000).toISOString() });
+    const trips = new RoundTrips();
+    expect((await readCatalog([trips.through(store)], 'prod', { signal })).backups).toHaveLength(300);
+    expect(trips.consecutive).toBeLessThanOrEqual(4);
+  });
+
   test('a backup on all its stores is complete and verified', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup([local, s3]);

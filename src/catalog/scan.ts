@@ -95,11 +95,11 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
   const isReread = ({ parsed }: Listed<'manifest'>): boolean => prefixes.some((prefix) => parsed.id.startsWith(prefix));
   const readAll = async () => {
     try {
-      return [
-        await read(listedManifests, MANIFEST_READ_BYTES, readManifest, isReread),
-        await read(listedChecks, FACT_MAX_BYTES, decodeCheck),
-        await read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance),
-      ] as const;
+      return await Promise.all([
+        read(listedManifests, MANIFEST_READ_BYTES, readManifest, isReread),
+        read(listedChecks, FACT_MAX_BYTES, decodeCheck),
+        read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance),
+      ]);
     } finally {
       // A scan that times out saves its progress too. Otherwise a large, slow store would never be cached.
       await reader.save();

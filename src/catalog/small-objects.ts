@@ -3,11 +3,12 @@ import { createHash } from 'node:crypto';
 import { asError, WardenError } from '../errors.ts';
 import { serialize } from '../format/manifest.ts';
 import { signerOfJson } from '../format/signed-json.ts';
+import { readBudget } from '../store/read/budget.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObject, CachedObjects, CacheFile } from './cache.ts';
 
-/** This is enough to hide the 50 ms latency of an S3 request, and low enough for a disk. */
-const READ_CONCURRENCY = 8;
+/** This is low enough for a disk. An object store adapts its own limit. */
+const DIRECTORY_CONCURRENCY = 8;
 
 export interface ReaderOptions {
   readonly signal: AbortSignal;
@@ -45,6 +46,7 @@ export async function openReader(
 ): Promise<Reader> {
   const objects = new Map<string, CachedObject>();
   const added: CachedObject[] = [];
+  const concurrency = store.kind === 'local' ? DIRECTORY_CONCURRENCY : readBudget().requests;
   let isWrong = false;
 
   function keep(object: CachedObject): CachedObject {
@@ -109,7 +111,7 @@ export async function openReader(
     async read(listed, maxLength, decode, isReread) {
       const results = listed.map((each) => (isReread?.(each) === true ? undefined : readCached(each.info.key, decode)));
       const missing = [...results.keys()].filter((index) => results[index] === undefined);
-      await inParallel(missing, READ_CONCURRENCY, signal, async (index) => {
+      await inParallel(missing, concurrency, signal, async (index) => {
         results[index] = await readStored(listed[index]!.info, maxLength, decode);
       });
       return withResults(listed, results as (ReturnType<typeof decode> | Error | undefined)[]);

@@ -3,6 +3,7 @@ import { WardenError } from '../../errors.ts';
 import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim, standingClaimsOf } from '../../format/claim.ts';
 import { checksPrefix, claimKey, parseKey } from '../../format/object-keys.ts';
 import type { Succession } from '../../format/succession.ts';
+import { readAhead } from '../../store/read/read-ahead.ts';
 import type { Store } from '../../store/types.ts';
 import { listSuccessions, type StoresContext, askStore } from './in-stores.ts';
 
@@ -26,13 +27,13 @@ export async function listClaims(
   const results = await Promise.all(
     stores.map((store) =>
       askStore(store, context, async ({ signal }) => {
-        const claims: Claim[] = [];
-        for await (const { key, size } of store.list(checksPrefix(cluster, 'claims'), { signal })) {
-          const isClaim = parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES;
-          const claim = isClaim ? decodeClaim(await store.get(key, { signal, maxLength: CLAIM_MAX_BYTES })) : undefined;
-          if (claim !== undefined) claims.push(claim);
-        }
-        return claims;
+        const listed = await Array.fromAsync(store.list(checksPrefix(cluster, 'claims'), { signal }));
+        const objects = listed.filter(({ key, size }) => parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES);
+        const bodies = readAhead(objects, ({ key }, reading) => store.get(key, { signal: reading, maxLength: CLAIM_MAX_BYTES }), {
+          signal,
+          bytesOf: ({ size }) => size,
+        });
+        return (await Array.fromAsync(bodies)).flatMap((body) => decodeClaim(body) ?? []);
       }),
     ),
   );
