@@ -6,6 +6,7 @@ import { constants, zstdCompressSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
+import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { seeded } from '../../test/support/random.ts';
 import { decodeBytes, decodeStream, hashContent, hashStoredAndDecode, hashStored } from './decode.ts';
 import { FRAME_LENGTH } from './zstd/frames.ts';
@@ -87,6 +88,23 @@ describe('reading archives', () => {
       await expect(open.read(LENGTH - 1, 2)).rejects.toMatchObject({ code: 'verification-failed' });
       await open.close();
     }
+  });
+
+  test.each(['a.db.zst', 'b.db.zst.age', 'c.db'])('%s in a bucket is open after two round trips, and has the right bytes', async (key) => {
+    const trips = new RoundTrips();
+    const open = await openObject(trips.through(store), key, { signal, identities });
+    expect(trips.consecutive).toBe(2);
+    for (let at = 0; at < LENGTH; at += 300_000) {
+      const end = Math.min(at + 300_000, LENGTH);
+      expect((await open.read(at, end - at)).equals(plain.subarray(at, end)), `at ${at}`).toBe(true);
+    }
+  });
+
+  test('a scan of an object in a bucket takes ever larger requests', async () => {
+    const trips = new RoundTrips();
+    const open = await openObject(trips.through(store), 'c.db', { signal });
+    for (let block = 0; block < 100; block += 1) await open.read(block * 50_000, 50_000);
+    expect(trips.consecutive).toBeLessThanOrEqual(10);
   });
 
   test('a short read sends one request, and a nearby read sends none', async () => {

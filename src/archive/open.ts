@@ -1,14 +1,15 @@
 /**
  * Opens an archive for random access: a local file or an object in a store, plain, compressed or
- * encrypted. Opening an object costs three requests (size, header, seek table).
+ * encrypted. Opening an object costs two round trips: its size, and then its header and seek table.
  */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
 import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './age/age-payload.ts';
-import { checkedAccess, openFile, outOfFile } from './file-access.ts';
-import { frameAccess, readSeekTable } from './zstd/frame-access.ts';
+import { checkedAccess, openFile } from './file-access.ts';
+import { objectAccess, prefetchEnds } from './object-access.ts';
+import { frameAccess, readSeekTable, TAIL_READ_LENGTH } from './zstd/frame-access.ts';
 import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
 import type { ReadRecord } from './zstd/read-record.ts';
 import type { FinishedSpool } from './archive-writer.ts';
@@ -47,9 +48,15 @@ export async function openPath(path: string, options: OpenOptions): Promise<Open
   }
 }
 
-/** @throws WardenError `object-missing`, `key-missing`, `not-seekable`, `verification-failed` */
-export async function openObject(store: Store, key: string, options: OpenOptions): Promise<OpenArchive> {
-  const object = await openObjectAccess(store, key, options.signal);
+/**
+ * @param listedSize the size that a listing has just shown, which saves a round trip
+ * @throws WardenError `object-missing`, `key-missing`, `not-seekable`, `verification-failed`
+ */
+export async function openObject(store: Store, key: string, options: OpenOptions, listedSize?: number): Promise<OpenArchive> {
+  const { signal } = options;
+  const isSizeReused = listedSize !== undefined && store.kind !== 'local';
+  const size = isSizeReused ? listedSize : await readSize(store, key, signal);
+  const object = await openObjectAccess(store, key, size, signal);
   return { ...(await openLayers(object, key, options)), close: () => Promise.resolve() };
 }
 
@@ -66,25 +73,24 @@ export function reopenObject(
   size: number,
   { readRecord, signal }: { readRecord: ReadRecord; signal: AbortSignal },
 ): OpenArchive {
-  const stored = rangeAccess(store, key, size, signal);
+  const stored = objectAccess(store, key, size, signal);
   const inner = readRecord.key === undefined ? stored : ageAccess(stored, readRecord.key);
   const plain = frameAccess(inner, readRecord.frames, readRecord.checks);
   return { ...plain, encrypted: readRecord.key !== undefined, compressed: true, close: () => Promise.resolve() };
 }
 
-async function openObjectAccess(store: Store, key: string, signal: AbortSignal): Promise<RandomAccess> {
+async function readSize(store: Store, key: string, signal: AbortSignal): Promise<number> {
   const info = await store.head(key, { signal });
   if (info === undefined) throw new WardenError('object-missing', `store ${store.name} has no object ${key}`);
-  return rangeAccess(store, key, info.size, signal);
+  return info.size;
 }
 
-/** Each read is one range request. @param signal applies to reads that pass no signal of their own */
-function rangeAccess(store: Store, key: string, size: number, signal: AbortSignal): RandomAccess {
-  return checkedAccess(key, size, async (offset, length, readSignal) => {
-    const bytes = await store.get(key, { signal: readSignal ?? signal, range: { offset, length } });
-    if (bytes.length !== length) throw outOfFile(key, offset + bytes.length, offset, length); // a shorter object has replaced it
-    return bytes;
-  });
+async function openObjectAccess(store: Store, key: string, size: number, signal: AbortSignal): Promise<RandomAccess> {
+  const object = objectAccess(store, key, size, signal);
+  if (store.kind === 'local') return object;
+  // Encrypted bytes are read in whole chunks.
+  const margin = key.endsWith('.age') ? SEALED_LENGTH : 0;
+  return prefetchEnds(object, { head: HEADER_READ_LENGTH + margin, tail: TAIL_READ_LENGTH + margin });
 }
 
 async function openLayers(stored: RandomAccess, name: string, options: OpenOptions): Promise<Omit<OpenArchive, 'close'>> {

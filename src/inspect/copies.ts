@@ -95,7 +95,8 @@ function withBackupContext({ id }: Backup, { failed, error }: { readonly failed:
 
 async function openCopy({ id, cluster, manifest }: Backup, store: Store, options: CopyOptions): Promise<OpenArchive> {
   const key = dataKey(cluster, id, manifest.stored.encryption);
-  const archive = await openObject(store, key, options);
+  // A copy counts as complete only if its listed size is that of the manifest.
+  const archive = await openObject(store, key, options, manifest.stored.bytes);
   if (archive.size === manifest.plain.bytes) return archive;
   await archive.close();
   throw new WardenError(

@@ -13,7 +13,7 @@ import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTa
 const CACHE_BYTES = 8 * 2 ** 20;
 
 /** This is large enough to fetch the seek table of an 8 GiB database in one request. */
-const TAIL_READ_LENGTH = 2 ** 16 + 2 ** 10;
+export const TAIL_READ_LENGTH = 2 ** 16 + 2 ** 10;
 
 /** Reads the seek table at the end of `inner`. @throws WardenError `not-seekable` */
 export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): Promise<Frame[]> {
@@ -32,6 +32,7 @@ export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): 
 export function frameAccess(inner: RandomAccess, frames: readonly Frame[], checks?: ReadRecord['checks']): RandomAccess {
   const index = indexFrames(frames);
   const cache = new Map<number, Buffer>(); // least recently used first
+  const loading = new Map<string, { readonly plains: Promise<Buffer[]>; readonly signal: AbortSignal | undefined }>();
   let cached = 0;
 
   function getCached(frame: number): Buffer | undefined {
@@ -73,13 +74,23 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
     return decoded;
   }
 
+  /** Concurrent reads of the same frames share one request, unless they may be aborted separately. */
+  function loadOnce(first: number, last: number, signal?: AbortSignal): Promise<Buffer[]> {
+    const name = `${first}-${last}`;
+    const running = loading.get(name);
+    if (running !== undefined && running.signal === signal) return running.plains;
+    const plains = load(first, last, signal).finally(() => loading.delete(name));
+    loading.set(name, { plains, signal });
+    return plains;
+  }
+
   return checkedAccess('the decompressed file', index.plainLength, async (offset, length, signal) => {
     const first = frameAt(index, offset);
     const last = frameAt(index, offset + length - 1);
     const plains = Array.from({ length: last - first + 1 }, (_, i) => getCached(first + i));
     const missing = plains.indexOf(undefined);
     if (missing !== -1) {
-      const loaded = await load(first + missing, first + plains.lastIndexOf(undefined), signal);
+      const loaded = await loadOnce(first + missing, first + plains.lastIndexOf(undefined), signal);
       for (const [i, plain] of loaded.entries()) {
         plains[missing + i] = plain;
         addToCache(first + missing + i, plain);

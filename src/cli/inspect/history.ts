@@ -6,6 +6,8 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
 import { type HistoryLine, type KnownChanges, mergeHistory } from '../../inspect/history.ts';
 import type { RevisionMark } from '../../format/types.ts';
+import { readAhead } from '../../store/read/read-ahead.ts';
+import { Semaphore } from '../../store/semaphore.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import type { CommandResult } from '../command.ts';
@@ -18,6 +20,8 @@ import { locateOne, missingObjectError, targetOf } from './objects.ts';
 import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 
 const PREVIEW_CHARACTERS = 60;
+/** A lookup decodes about two frames of a key index. */
+const LOOKUP_BYTES = 2 << 20;
 /** Represents the change log in a list of backup names. */
 const CHANGE_LOG = 'changes';
 
@@ -70,16 +74,11 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
     await search(opened);
     const { backup } = opened.snapshot;
     if (all && backup === undefined) throw usageError('--all requires a backup in a store, not a file', 'use a backup ID or `latest`');
-    for (const { id } of all ? backupsInGeneration(sources, backup) : []) {
-      if (id === backup?.id) continue;
-      try {
-        await withSnapshot(invocation, sources, id, search);
-      } catch (thrown) {
-        signal.throwIfAborted();
-        const { code, message } = errorDetails(thrown);
-        skipped.push({ id, code, message });
-        printNote(output, `${id} was skipped: ${message}`);
-      }
+    const others = all ? backupsInGeneration(sources, backup).filter(({ id }) => id !== backup?.id) : [];
+    for await (const { id, error } of searchBackups(invocation, sources, others, search)) {
+      if (error === undefined) continue;
+      skipped.push({ id, code: error.code, message: error.message });
+      printNote(output, `${id} was skipped: ${error.message}`);
     }
     const marks = backupsInGeneration(sources, backup).flatMap(({ manifest }) => manifest.marks);
     if (all) {
@@ -120,6 +119,35 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
       ),
     };
   });
+}
+
+interface SearchOutcome {
+  readonly id: string;
+  readonly error?: ErrorDetails;
+}
+
+/** Searches several backups at once, because each lookup waits for a few round trips. Yields the outcomes in order. */
+function searchBackups(
+  invocation: HistoryInvocation,
+  sources: Sources,
+  backups: readonly Backup[],
+  search: (opened: InspectedSnapshot) => Promise<void>,
+): AsyncIterable<SearchOutcome> {
+  const { signal } = invocation.context;
+  // A backup without a key index is read in full, which takes much memory and scratch space.
+  const fullScans = new Semaphore(1);
+  async function searchOne({ id }: Backup): Promise<SearchOutcome> {
+    try {
+      await withSnapshot(invocation, sources, id, (opened) =>
+        opened.indexed ? search(opened) : fullScans.run(() => search(opened), signal),
+      );
+      return { id };
+    } catch (thrown) {
+      signal.throwIfAborted();
+      return { id, error: errorDetails(thrown) };
+    }
+  }
+  return readAhead(backups, searchOne, { signal, bytesOf: () => LOOKUP_BYTES });
 }
 
 function backupsInGeneration({ catalog }: Sources, backup: Backup | undefined): readonly Backup[] {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { boltFile, type BucketContents } from '../../../test/support/database/bolt-file.ts';
 import { encode } from '../../../test/support/etcd/protobuf.ts';
+import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
@@ -14,17 +15,17 @@ function records(keys: readonly string[]): (readonly [Buffer, Buffer])[] {
   });
 }
 
-async function summarize(keys: readonly string[], more: BucketContents = {}): Promise<SnapshotSummary & { readonly reads: number }> {
+async function summarize(
+  keys: readonly string[],
+  more: BucketContents = {},
+): Promise<SnapshotSummary & { readonly reads: number; readonly roundTrips: number }> {
   const { bytes } = boltFile({ meta: [], alarm: [], ...more, key: records(keys) }, { fanout: 4, inlineBytes: 0 });
-  let reads = 0;
+  const trips = new RoundTrips();
   const file: RandomAccess = {
     size: bytes.length,
-    read: (offset, length) => {
-      reads += 1;
-      return Promise.resolve(bytes.subarray(offset, offset + length));
-    },
+    read: (offset, length) => trips.run(async () => bytes.subarray(offset, offset + length)),
   };
-  return { ...(await summarizeSnapshot(file, signal)), reads };
+  return { ...(await summarizeSnapshot(file, signal)), reads: trips.requests, roundTrips: trips.consecutive };
 }
 
 const plain = Array.from({ length: 120 }, (_, index) => `/app/${index}`);
@@ -42,6 +43,11 @@ test('the summary does not read the entire file', async () => {
   const few = (await summarize(plain)).reads;
   const many = (await summarize(Array.from({ length: 900 }, (_, index) => `/app/${index}`))).reads;
   expect(many).toBeLessThan(few * 2);
+});
+
+test('the samples do not wait for each other', async () => {
+  const { reads, roundTrips } = await summarize(Array.from({ length: 900 }, (_, index) => `/app/${index}`));
+  expect(roundTrips).toBeLessThan(reads / 2);
 });
 
 test('the summary includes the alarms, the authentication state and the revision', async () => {
