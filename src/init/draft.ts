@@ -13,8 +13,8 @@ import { usageError } from '../errors.ts';
 
 const HEADER =
   ' Written by `etcd-warden init`. `etcd-warden config docs` describes all options.\n After a change: etcd-warden config check && systemctl reload etcd-warden';
-/** These options name binaries, which the service runs in place. */
-const BINARIES: ReadonlySet<string> = new Set(['drill.etcd', 'restore.etcdutl']);
+/** These options keep their paths: the service runs binaries in place, and finds the API server's keys by their path. */
+const NAMED_BY_PATH: ReadonlySet<string> = new Set(['drill.etcd', 'restore.etcdutl', 'kubernetes.encryptionConfig']);
 /** The names that docs/install.md uses. Other files are named after their flag. */
 const FILE_CREDENTIALS: Readonly<Record<string, string>> = { cacert: 'etcd-ca.crt', cert: 'etcd-client.crt', key: 'etcd-client.key' };
 
@@ -131,7 +131,7 @@ export function readDraft(path: string, flags: Flags, env: Environment): { reado
         secret.option.credential ?? secret.option.flag!,
         secret === entry ? String(value) : files.read(String(value)),
       );
-    else if (option.format === 'file' && !BINARIES.has(option.path))
+    else if (option.format === 'file' && !NAMED_BY_PATH.has(option.path))
       draft.setFile(entry.path, FILE_CREDENTIALS[option.flag!] ?? option.flag!, String(value));
     else if (option.format === 'url' && URL.parse(String(value))?.password)
       throw usageError(`--${option.flag} contains a password, and every user can read ${path}`, 'for a proxy, set HTTPS_PROXY instead');

@@ -12,7 +12,8 @@ import { orAbort } from '../util/waiting.ts';
 import { readUsedPath } from './directories.ts';
 import { createFile, exists, type NewFile, readState } from './files.ts';
 import { UNIT_DIRECTORY } from './installed-service.ts';
-import { fileOf, isInHome, isTemporary, word } from './units.ts';
+import { isHiddenFromService } from '../platform/sandbox.ts';
+import { fileOf, word } from './units.ts';
 
 const DROP_INS = ['etcd-warden', 'etcd-warden-backup', 'etcd-warden-once'].map((unit) =>
   join(UNIT_DIRECTORY, `${unit}.service.d/etcd-disks.conf`),
@@ -82,7 +83,7 @@ async function listHiddenDisks(entries: readonly RecordedEtcd[]): Promise<string
   for (const path of paths) {
     const mountPoint = mountOf(path, mounts)?.path ?? '/';
     const { closedParent } = await readUsedPath(mountPoint, false);
-    const isHidden = closedParent !== undefined || isInHome(mountPoint) || isTemporary(mountPoint);
+    const isHidden = closedParent !== undefined || isHiddenFromService(mountPoint);
     if (isHidden && !byMountPoint.has(mountPoint) && (await isPrivate(path))) byMountPoint.set(mountPoint, path);
   }
   return [...byMountPoint.values()];

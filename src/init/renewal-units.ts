@@ -2,6 +2,7 @@
  * Renders the timer for the renewals that a path unit misses. inotify watches the file behind a symbolic link, and that
  * file stays as it is when the link is swapped.
  */
+import { KEYS_CREDENTIAL_PREFIX } from '../platform/encryption-credential.ts';
 import { DAEMON_UNIT } from './installed-service.ts';
 import { credentialsDirectoryOf } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, fileOf, word } from './units.ts';
@@ -13,7 +14,8 @@ const LAST_RENEWAL = `/run/${UNIT}`;
 const COMPARE_SCRIPT = [
   `cd ${credentialsDirectoryOf(DAEMON_UNIT)} 2>/dev/null || exit 0;`,
   'while [ $# -gt 0 ]; do',
-  '  [ -s "$2" ] && [ -e "$1" ] || exit 0;',
+  // The service starts without the API server's keys, so their absence must not hold back a certificate.
+  `  [ -s "$2" ] && [ -e "$1" ] || case $1 in ${KEYS_CREDENTIAL_PREFIX}*) shift 2; continue;; *) exit 0;; esac;`,
   '  sources="$sources $(cksum <"$2")"; copies="$copies $(cksum <"$1")"; shift 2;',
   'done;',
   `[ "$sources" != "$copies" ] || exec rm -f ${LAST_RENEWAL};`,

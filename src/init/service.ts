@@ -6,27 +6,23 @@ import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
+import { keysCredentialOf } from '../platform/encryption-credential.ts';
+import { isTemporary } from '../platform/sandbox.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
+import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
 import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
+import { listHostFileMounts } from './host-files.ts';
 import { DAEMON_UNIT, isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
 import { renewalUnitsOf } from './renewal-units.ts';
 import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
-import {
-  CERTIFICATES_UNIT,
-  certificateUnitsOf,
-  dropInOf,
-  environmentFileOf,
-  isTemporary,
-  type ServiceNeeds,
-  type UsedPath,
-} from './units.ts';
+import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
@@ -71,7 +67,8 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   for (const path of directories) await requireUsableDirectory(path);
 
   const credentials = credentialsOf(draft, loaded);
-  const readsSecretsDirectly = credentials.size > 0 && !systemd.supportsCredentials;
+  const hasSecrets = credentials.size > 0 || cluster.kubernetes.encryptionConfig !== undefined;
+  const readsSecretsDirectly = hasSecrets && !systemd.supportsCredentials;
   const readsAllFiles = cluster.backup.files.length > 0 || readsSecretsDirectly;
   const inputs = [draft.path, ...access.reads, ...(await listClusterInputs(cluster, signal))];
   const needs: ServiceNeeds = {
@@ -85,8 +82,9 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
     lacksUserNamespaces: (await readUserNamespaceLimit()) === 0,
   };
 
+  const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
   const missingUnits = await readMissingUnits();
-  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...generatedUnitsOf(draft, systemd, needs)];
+  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...generatedUnitsOf(draft, systemd, needs, keysFile)];
   const warnings = [
     ...storeWarningsOf(config),
     ...credentialWarningsOf(systemd, readsSecretsDirectly),
@@ -155,12 +153,12 @@ function credentialsOf(draft: Draft, { entries }: LoadedConfig): Map<string, str
   return credentials;
 }
 
-/** Lists the host files to back up, and the etcd binary for drills. */
+/** Lists the directories of hidden host files, and the etcd binary for drills. */
 async function listClusterInputs({ backup, drill, endpoints }: ClusterConfig, signal: AbortSignal): Promise<string[]> {
   const binaries = drill.etcd === undefined ? [] : [drill.etcd];
   if (backup.files.length === 0) return binaries;
   const hostFiles = await selectFiles(backup.files, endpoints, signal);
-  return [...hostFiles.paths, ...binaries];
+  return [...(await listHostFileMounts(hostFiles.paths)), ...binaries];
 }
 
 async function readUsedPaths(writable: readonly string[], readOnly: readonly string[], readsAllFiles: boolean): Promise<UsedPath[]> {
@@ -181,14 +179,22 @@ function secretFilesOf(draft: Draft, { environment }: StoreAccess, { environment
   return files;
 }
 
-/** Returns the units that watch the certificates, and a drop-in for each service. */
-function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds): NewFile[] {
+/** Returns the units that watch the certificates and the API server's keys, and a drop-in for each service. */
+function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, keysFile: string | undefined): NewFile[] {
   const contents = new Map<string, string>();
   const watchesCertificates = systemd.supportsCredentials && draft.files.size > 0;
   if (watchesCertificates) {
     const units = certificateUnitsOf([...draft.files.values()]);
     for (const [type, content] of Object.entries(units)) contents.set(`${CERTIFICATES_UNIT}.${type}`, content);
-    for (const [name, content] of Object.entries(renewalUnitsOf(draft.files))) contents.set(name, content);
+  }
+  const renewable = new Map(watchesCertificates ? draft.files : []);
+  if (keysFile !== undefined) {
+    renewable.set(keysCredentialOf(keysFile), keysFile);
+    const services = UNITS.filter((name) => name.endsWith('.service'));
+    for (const [name, content] of Object.entries(keysUnitsOf(keysFile, services))) contents.set(name, content);
+  }
+  if (renewable.size > 0) {
+    for (const [name, content] of Object.entries(renewalUnitsOf(renewable))) contents.set(name, content);
   }
   const wants = watchesCertificates ? `${CERTIFICATES_UNIT}.path` : undefined;
   contents.set(`${DAEMON_UNIT}.d/init.conf`, dropInOf(needs, wants));

@@ -1,5 +1,6 @@
 /** Renders the systemd files that let the hardened units work with a configuration. */
 import { usageError } from '../errors.ts';
+import { isInHome, isTemporary } from '../platform/sandbox.ts';
 
 export const CERTIFICATES_UNIT = 'etcd-warden-certificates';
 const HEADER = '# Written by `etcd-warden init`.';
@@ -65,19 +66,9 @@ function accessTo({ path, writable, closedParent }: UsedPath): string[] {
   return writable ? [`ReadWritePaths=${word(path)}`] : [];
 }
 
-/** `ProtectHome=` hides these from the service. */
-export function isInHome(path: string): boolean {
-  return /^\/(home|root|run\/user)(\/|$)/.test(path);
-}
-
 /** Whether the service finds this path only through a bind mount. */
 export function isHiddenBySandbox({ path, closedParent }: UsedPath): boolean {
   return isTemporary(path) || isInHome(path) || closedParent !== undefined;
-}
-
-/** The service has its own /tmp and /var/tmp. */
-export function isTemporary(path: string): boolean {
-  return /^(\/var)?\/tmp(\/|$)/.test(path);
 }
 
 /** systemd copies credentials only when the service starts, so the daemon would keep a certificate until it expires. */
@@ -112,7 +103,7 @@ export function fileOf(lines: readonly string[]): string {
 }
 
 /** The directives differ in how they unquote and split, so paths with such characters are refused. */
-function escaped(path: string): string {
+export function escaped(path: string): string {
   if (/[\p{Cc}"'\\:]|\s$/u.test(path))
     throw usageError(`a systemd unit cannot name ${JSON.stringify(path)}`, 'choose a path without quotes, backslashes and colons');
   return path.replaceAll('%', '%%');

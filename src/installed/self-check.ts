@@ -4,7 +4,7 @@
  */
 import { access, constants } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { FilesReader } from '../backup/files/read.ts';
+import { FilesReader, reasonWithAdvice } from '../backup/files/read.ts';
 import { selectFiles } from '../backup/files/selection.ts';
 import { readFailure } from '../config/load/file-access.ts';
 import type { ClusterConfig, Receiver } from '../config/types.ts';
@@ -15,6 +15,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { requireWorkingStores, withoutState } from '../init/stores.ts';
 import { testConnection } from '../notify/post.ts';
+import { describeUnreadableKeys } from '../platform/encryption-config.ts';
 import { findEtcd } from '../restore/build/etcd-binaries.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
@@ -44,6 +45,7 @@ function checksOf({ config }: JobContext): Check[] {
     checks.push(
       ['etcd', (context) => checkEtcd(cluster, context)],
       ['backup.files', ({ signal }) => checkHostFiles(cluster, signal)],
+      ['encryption keys', ({ signal }) => describeUnreadableKeys(cluster, signal)],
       ['heartbeat', ({ signal }) => checkHeartbeat(cluster, signal)],
       ['drill.etcd', ({ signal }) => checkDrillBinary(cluster, signal)],
       ['drill.folder', () => checkWritable(cluster.drill.folder)],
@@ -86,7 +88,7 @@ async function checkHostFiles({ backup, endpoints }: ClusterConfig, signal: Abor
   const reader = new FilesReader(signal);
   // Only the problems of the reading matter, so the archive is discarded.
   for await (const _ of reader.read(paths)) signal.throwIfAborted();
-  const problems = reader.problems.filter(({ kind }) => kind === 'unread').map(({ path, reason }) => `${path}: ${reason}`);
+  const problems = reader.problems.filter(({ kind }) => kind === 'unread').map((each) => `${each.path}: ${reasonWithAdvice(each)}`);
   return failure === undefined ? problems : [`cannot read the flags of the control plane: ${failure}`, ...problems];
 }
 

@@ -1,0 +1,124 @@
+// @programs debian-root ip etcd-3.6 versitygw
+/** What the sandbox of the units hides from a backup, and how root learns of a failure in it. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { configurationText, encryptedValue, testKey } from '../support/kubernetes/encrypted-values.ts';
+import { startEtcd } from '../support/nodes/systemd/etcd.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { initAndStart, untilSucceeds } from '../support/nodes/systemd/service.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+
+const SECRET = '/registry/secrets/default/one';
+const PLAIN = Buffer.from(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'one', namespace: 'default' } }));
+const KEY = testKey('aescbc', 'key1');
+const KEYS = '/root/keys/enc.yaml';
+const KEY_MISSING = 'a restored API server would be unable to read some data';
+
+let site: Site;
+beforeAll(async () => void (site = await startSite()));
+afterAll(() => site.stop());
+
+async function addHost(name: string): Promise<SystemdHost> {
+  const host = await site.addHost(name);
+  onTestFinished(() => host.powerOff());
+  await site.installProduct(host);
+  await startEtcd([host], { minor: '3.6' });
+  return host;
+}
+
+/** Starts a process with the command line of an API server. systemd-api-server.test.ts has a real one. */
+async function addApiServer(host: SystemdHost, path: string): Promise<string[]> {
+  await host.write(KEYS, configurationText([{ resources: ['secrets'], keys: [KEY] }]), '600');
+  await host.sh(['etcdctl', 'put', SECRET], { input: encryptedValue(KEY, SECRET, PLAIN) });
+  const flags = ['--etcd-servers=http://127.0.0.1:2379', `--encryption-provider-config=${path}`];
+  await host.start(['bash', '-c', 'exec -a kube-apiserver perl -e sleep -- "$@"', 'bash', ...flags], '/var/log/api.log');
+  return flags;
+}
+
+function loseKey(host: SystemdHost): Promise<void> {
+  return host.write(KEYS, configurationText([{ resources: ['secrets'], keys: [testKey('aescbc', 'key2')] }]), '600');
+}
+
+/** @returns the log of this run, also if it has failed */
+async function runUnit(host: SystemdHost, unit = 'etcd-warden-backup'): Promise<string> {
+  const readLog = `journalctl --sync; journalctl --output=cat --cursor-file=/run/${unit}.cursor --unit=${unit}`;
+  return host.sh(`systemctl daemon-reload; systemctl start ${unit} || true; ${readLog}`);
+}
+
+test('both timers test the keys, a lost file costs no backup, and the advice for an older installation works', async () => {
+  const host = await addHost('keys');
+  await addApiServer(host, KEYS);
+  await host.sh('etcd-warden init --yes --to /srv/backups');
+  await loseKey(host);
+  expect(await runUnit(host)).toContain(KEY_MISSING);
+  expect(await runUnit(host, 'etcd-warden-once')).toContain(KEY_MISSING);
+
+  await host.sh(['rm', KEYS]);
+  const withoutFile = await runUnit(host);
+  expect(withoutFile).toContain('stored and confirmed');
+  expect(withoutFile).toContain('were not tested');
+
+  await loseKey(host);
+  await host.sh('rm /etc/systemd/system/*.d/encryption-config.conf');
+  const withOldUnits = await runUnit(host);
+  expect(withOldUnits).toContain('stored and confirmed');
+  const advised = withOldUnits.match(/\w+Credential=[^`]+/g) ?? [];
+  await host.write('/etc/systemd/system/etcd-warden-backup.service.d/override.conf', ['[Service]', ...advised].join('\n'));
+  expect(await runUnit(host)).toContain(KEY_MISSING);
+});
+
+test('the keys are tested that a private pod manifest mounts under another path', async () => {
+  const host = await addHost('mapped');
+  const flags = await addApiServer(host, '/config/enc.yaml');
+  const containers = [{ name: 'api', command: ['kube-apiserver', ...flags], volumeMounts: [{ name: 'keys', mountPath: '/config' }] }];
+  const pod = { apiVersion: 'v1', kind: 'Pod', spec: { containers, volumes: [{ name: 'keys', hostPath: { path: '/root/keys' } }] } };
+  await host.write('/etc/kubernetes/manifests/kube-apiserver.yaml', JSON.stringify(pod), '600');
+  await host.sh('etcd-warden init --yes --to /srv/backups');
+  await loseKey(host);
+  expect(await runUnit(host)).toContain(KEY_MISSING);
+});
+
+test('the daemon stores the current host files wherever they lie, and reports one that it cannot follow', async () => {
+  const host = await addHost('files');
+  const files = ['/root/a', '/home/ops/pki/b', '/var/tmp/pki/c', '/opt/closed/d', '/home/ops/v1/e', '/tmp/f'];
+  for (const path of [...files, '/home/other/private']) await host.write(path, 'old', '600');
+  await host.sh('chmod 700 /opt/closed /home/ops; ln -s /home/ops/v1/e /root/link');
+  const configured = files.with(4, '/root/link').join(',');
+  await initAndStart(host, ['--encrypt', '--to=/srv/backups', `--backup-files=${configured}`, '--schedule=*/10 * * * * *', '--max-age=1h']);
+
+  for (const path of files) await host.sh(`printf new >${path}.new; mv ${path}.new ${path}`);
+  await untilSucceeds(host, "grep -q '/tmp/f may be .* has replaced it' /srv/backups/main/*.json");
+  await host.sh('etcd-warden export latest --files /srv/files');
+  for (const path of files.slice(0, -1)) expect(await host.read(`/srv/files${path}`), path).toBe('new');
+  expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/home`)).toBe('ops\n');
+});
+
+test("root's status and doctor report that the service fails, although root's own backup works", async () => {
+  const host = await addHost('failing');
+  await host.sh('etcd-warden init --yes --to /srv/backups');
+  const setDropIn = (unit: string, line: string): Promise<void> =>
+    host.write(`/run/systemd/system/${unit}.service.d/test.conf`, `[Service]\n${line}\n`);
+  for (const unit of ['etcd-warden-backup', 'etcd-warden-once']) {
+    await setDropIn(unit, 'ReadWritePaths=');
+    await runUnit(host, unit);
+  }
+  await host.sh('etcd-warden backup');
+  for (const command of ['status', 'doctor'])
+    expect(await host.sh(['etcd-warden', command, '--json'])).toContain("the last 2 backup attempts of this host's service failed");
+
+  await setDropIn('etcd-warden-backup', 'LoadCredential=gone:/no/such/file');
+  await runUnit(host);
+  expect(await host.sh('etcd-warden status')).toContain('etcd-warden-backup.service, which takes the backups, has failed');
+
+  await setDropIn('etcd-warden-backup', '');
+  await runUnit(host);
+  expect(await host.sh('etcd-warden status --json')).not.toContain('backup-failed');
+});
+
+test('a dynamic user that has neither a home directory nor an entry in the user database reaches a bucket', async () => {
+  const host = await addHost('homeless');
+  const { address, env } = await site.startS3();
+  await host.sh(['etcd-warden', 'init', '--yes', '--to', address], { env });
+  await host.write('/etc/nsswitch.conf', 'passwd: files\ngroup: files\nhosts: files\n');
+  await host.write('/run/systemd/system/etcd-warden-once.service.d/test.conf', '[Service]\nUnsetEnvironment=HOME\n');
+  expect(await runUnit(host, 'etcd-warden-once')).toContain('Finished');
+});
