@@ -7,7 +7,7 @@ export function accessAdviceOf(path: string, errno: string | undefined, sandbox:
   const isMissing = errno === 'ENOENT';
   const isDenied = errno === 'EACCES';
   if (sandbox === 'pod' && isMissing)
-    return `the pod must mount ${path} of the node: the Helm chart mounts the control plane's directories with controlPlane.backupFiles=true, and others with volumes and volumeMounts`;
+    return `${path} of the node must be mounted into the pod: the Helm chart mounts the control plane's directories with controlPlane.backupFiles=true, and others with volumes and volumeMounts`;
   if (sandbox !== 'service') return undefined;
   if (isHiddenFromService(path) && (isMissing || isDenied)) {
     const directives = isInHome(path) ? 'ProtectHome=tmpfs and BindReadOnlyPaths=' : 'BindReadOnlyPaths=';
