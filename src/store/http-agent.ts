@@ -2,6 +2,7 @@
 import type { ClientRequestArgs } from 'node:http';
 import { Agent } from 'node:https';
 import type { Duplex } from 'node:stream';
+import type { SecureContext } from 'node:tls';
 import { readCertificates } from '../config/load/file-access.ts';
 import type { ObjectStoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -66,11 +67,17 @@ const TUNNEL_CODE = 'ERR_PROXY_TUNNEL';
  * message. The message of Node is dropped: some versions put the password of the proxy into it.
  */
 export class TunnelAgent extends Agent {
+  /** Node would parse `ca` for each connection, which takes 6 ms and 750 KiB if it includes the system CAs. */
+  #secureContext: SecureContext | undefined;
+
   override createConnection(
     options: ClientRequestArgs,
     onCreated?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    return super.createConnection(options, (error, stream) => {
+    // The default CAs are already parsed, and may be renewed while the agent lives.
+    if (this.options.ca !== undefined) this.#secureContext ??= process.getBuiltinModule('node:tls').createSecureContext(this.options);
+    const withContext = { ...options, secureContext: this.#secureContext };
+    return super.createConnection(withContext, (error, stream) => {
       const tunnel = error === null ? undefined : tunnelStatusOf(error);
       if (tunnel === undefined) return onCreated?.(error, stream);
       const { status } = tunnel;
