@@ -140,11 +140,13 @@ describe.each([
   'README.zh-CN.md',
   'docs/install.md',
   'docs/backups.md',
+  'docs/backups-reference.md',
   'docs/inspect.md',
   'docs/stores.md',
   'docs/drill.md',
   'docs/messages.md',
   'docs/restore.md',
+  'docs/restore-reference.md',
   'docs/recovery.md',
   'docs/troubleshooting.md',
   'docs/changes.md',
@@ -153,6 +155,7 @@ describe.each([
   'docs/members.md',
   'docs/replace.md',
   'docs/maintenance.md',
+  'docs/maintenance-reference.md',
   'docs/zh-CN/practices.md',
 ])('%s', (name) => {
   const page = new URL(name, ROOT);

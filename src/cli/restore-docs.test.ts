@@ -10,7 +10,9 @@ import { PLATFORMS } from '../platform/platform-table.ts';
 import { buildProgram } from './program.ts';
 import { COMMANDS } from './commands.ts';
 
-const pages = ['restore', 'platforms'].map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')).join('\n');
+const pages = ['restore', 'restore-reference', 'platforms']
+  .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n');
 
 /** Splits a line into quoted and unquoted arguments, the only shell syntax that plans use. */
 function splitArgs(line: string): string[] {
@@ -68,7 +70,7 @@ describe('the commands of a plan', () => {
   });
 });
 
-describe('docs/restore.md and docs/platforms.md', () => {
+describe('the pages about restores and platforms', () => {
   test('mention only flags that exist', async () => {
     const definitions = await Promise.all(COMMANDS.map(async ({ load }) => (await load()).definition));
     const own = new Set(definitions.flatMap(({ options = [] }) => options.flatMap((flag) => flag[0]?.match(/--[a-z-]+/gu) ?? [])));

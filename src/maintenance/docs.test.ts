@@ -5,7 +5,9 @@ import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { METRICS } from '../telemetry/metric-table.ts';
 import { RULES } from './planner/types.ts';
 
-const page = readFileSync(new URL('../../docs/maintenance.md', import.meta.url), 'utf8');
+const page = ['maintenance', 'maintenance-reference']
+  .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n');
 
 /** Returns the cells of all tables under this heading, without the header rows. */
 function rowsUnder(heading: string): string[][] {
@@ -30,7 +32,7 @@ test('every documented NOSPACE recovery command is one that the active daemon do
   for (const line of [...lines, FINDINGS['no-space'].act]) expect(line).toMatch(/defrag --all[a-z -]* --no-coordinate/);
 });
 
-describe('docs/maintenance.md', () => {
+describe('the manual of maintenance', () => {
   test('explains every rule once, with its reason and, if an operator must act, the action to take', () => {
     const rows = rowsUnder('Rules');
     expect(new Set(rows.map(([rule]) => rule))).toEqual(new Set(Object.keys(RULES).map((rule) => `\`${rule}\``)));

@@ -270,12 +270,12 @@ export const METRICS = {
   etcd_warden_maintenance_refusals_total: counter(
     'Maintenance rounds in which the rule blocked a step.',
     ['cluster', 'rule'],
-    'rule: docs/maintenance.md',
+    'rule: docs/maintenance-reference.md',
   ),
   etcd_warden_maintenance_refused: gauge(
     '1 for each rule that blocked a step in the last round; other rules are absent.',
     ['cluster', 'rule'],
-    'rule: docs/maintenance.md',
+    'rule: docs/maintenance-reference.md',
   ),
   etcd_warden_maintenance_running: gauge('1 while a maintenance round is running.', CLUSTER),
   etcd_warden_maintenance_next_timestamp_seconds: gauge('Time of the next scheduled maintenance check.', CLUSTER),

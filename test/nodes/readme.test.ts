@@ -1,6 +1,6 @@
 // @programs debian-root ip
 /**
- * Types the first screen of the README on a Debian host, and then the first cases of docs/restore.md. Each test
+ * Types the first screen of the README on a Debian host, and then two cases of docs/restore.md. Each test
  * continues the one before. The lines for Kubernetes have their own tests: cronjob and sidecar-patch.
  */
 import { readFileSync, realpathSync } from 'node:fs';
@@ -28,7 +28,7 @@ function readCommands(page: string, after: string): string[] {
   return commandsIn(block);
 }
 
-const untyped = readCommands('README.md', 'Then use it:').filter((line) => !line.startsWith('kubectl '));
+const untyped = ['**Install**', '**[Back up]', '**Run it as a service**', '**[Restore]'].flatMap((task) => readCommands('README.md', task));
 
 function nextLine(start: string): string {
   const line = untyped.shift() ?? '';

@@ -163,7 +163,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.job }} runs etcd {{ $labels.server_version }}, which may lose data',
-      check: 'The `version-hazard` rule in [maintenance.md](maintenance.md) lists the bugs.',
+      check: 'The [maintenance reference](maintenance-reference.md#known-etcd-bugs) lists the bugs.',
     },
   ],
 };

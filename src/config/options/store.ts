@@ -226,7 +226,7 @@ export const GS_STORE_OPTIONS = [
     path: 'credentials',
     format: 'secret',
     validate: validateGoogleCredentials,
-    computed: '[Application Default Credentials](stores.md#google-cloud-storage)',
+    computed: '[Application Default Credentials](stores-reference.md#log-in-to-google-cloud)',
     doc: 'Credential configuration or service account key, as JSON.',
     flag: 'gs-credentials',
   },
@@ -269,7 +269,7 @@ export const AZURE_STORE_OPTIONS = [
     format: 'secret',
     validate: validateAccountKey,
     computed:
-      'without a key, SAS token or connection string: the Azure CLI environment variables, else an [identity](stores.md#log-in-to-azure)',
+      'without a key, SAS token or connection string: the Azure CLI environment variables, else an [identity](stores-reference.md#log-in-to-azure)',
     doc: 'Access key of the storage account.',
     flag: 'azure-account-key',
   },

@@ -111,7 +111,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the lifecycle rules of a store conflict with retention',
     why: 'A store expires and archives objects by their age, regardless of retention rules, holds and the change log.',
-    act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/stores.md.',
+    act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/stores-reference.md.',
   },
   'retention-failed': {
     verdict: 'warn',
@@ -171,13 +171,13 @@ export const BACKUP_FINDINGS = {
     verdict: 'bad',
     title: 'a restored API server would be unable to read some data',
     why: 'Some values in etcd are encrypted with a key that is missing from the encryption configuration. The running API server either still has the key in memory or cannot read these objects either.',
-    act: 'Add the key back to the encryption configuration of each API server. Remove an old key only after all objects have been rewritten: docs/backups.md.',
+    act: 'Add the key back to the encryption configuration of each API server. Remove an old key only after all objects have been rewritten: docs/backups-reference.md.',
   },
   'encryption-key-removed': {
     verdict: 'warn',
     title: 'older backups need an encryption key that was removed',
     why: 'After a restore of one of these backups, the API server could not read the objects that this key encrypted.',
-    act: 'Add the key back below the current one, and keep it until retention has removed these backups. If the key is lost, delete them. With the encryption configuration in `backup.files`, each backup has its own keys: docs/backups.md.',
+    act: 'Add the key back below the current one, and keep it until retention has removed these backups. If the key is lost, delete them. With the encryption configuration in `backup.files`, each backup has its own keys: docs/backups-reference.md.',
   },
   'v2-data-not-backed-up': {
     verdict: 'warn',
@@ -195,7 +195,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the keys for encrypted data are unknown',
     why: 'Without these encryption keys, a restored API server cannot read the encrypted objects. Recovery then depends on a copy of the keys outside the cluster.',
-    act: "Let etcd-warden read the API server's encryption configuration: docs/backups.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/install.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
+    act: "Let etcd-warden read the API server's encryption configuration: docs/backups-reference.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/install.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
   },
   'files-incomplete': {
     verdict: 'warn',

@@ -42,7 +42,7 @@ export const MEMBER_FINDINGS = {
     why: 'They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.',
     ...actWithNote(
       'Run `etcd-warden doctor`: it names the member with the wrong data, if that is clear.',
-      'Replace no member before that, because the majority may be the side that lost its data: docs/maintenance.md.',
+      'Replace no member before that, because the majority may be the side that lost its data: docs/maintenance-reference.md.',
     ),
   },
   'writes-time-out': {

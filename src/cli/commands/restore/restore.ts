@@ -19,7 +19,7 @@ export const definition = defineCommand({
     10: 'there is no such backup, or no verified one',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'no intact copy of the backup exists; with --check: there is a mismatch, so do not let clients connect',
-    14: 'refused, and nothing was changed: docs/restore.md lists the reasons',
+    14: 'refused, and nothing was changed: docs/restore-reference.md lists the reasons',
   },
   examples: [
     ['etcd-warden restore --latest --plan --config /etc/etcd-warden/config.yaml', 'print what to do on every host'],
