@@ -2,7 +2,7 @@
  * The record of the local etcd: what root could read of its settings, for the service, which often cannot. Every user
  * may read the file, so it holds only the settings that are named here.
  */
-import { createHash } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { join } from 'node:path';
 import { integer, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
 import { orUndefined } from '../../util/fallback.ts';
@@ -81,5 +81,5 @@ export async function renderRecord(instances: readonly RecordedEtcd[], root = '/
 /** A hash, because the machine ID should not leave the host with the output of `init --json`. */
 async function readHostId(root: string): Promise<string> {
   const machineId = (await readText(join(root, 'etc/machine-id'))) ?? '';
-  return createHash('sha256').update(`etcd-warden ${machineId.trim()}`).digest('hex');
+  return createHmac('sha256', 'etcd-warden').update(machineId.trim()).digest('hex');
 }
