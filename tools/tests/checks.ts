@@ -106,6 +106,7 @@ export const SHORT_NODES_FILES = [
   'readme',
   'systemd-once',
   'systemd-init',
+  'systemd-parity',
   'systemd-api-server',
   'systemd-survivor',
 ].map((name) => `test/nodes/${name}.test.ts`);
