@@ -6,7 +6,7 @@ import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
-import { probeServices, type ServiceProbe } from '../installed/prove-service.ts';
+import { probeServices } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
@@ -15,6 +15,7 @@ import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { backupText, exitCodeOf } from './commands/backups/backup.ts';
 import { initRecord } from './init-record.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
+import { probeText } from './output/service-probe.ts';
 import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
 
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
@@ -70,10 +71,6 @@ export function newWarningsOf<Warning extends { readonly code: string }>(
 ): Warning[] {
   const hasWarned = identity === undefined && etcd.filesPreset !== undefined;
   return warnings.filter(({ code }) => !hasWarned || code !== 'control-plane-keys-missing');
-}
-
-function probeText({ unit, outcome, problems }: ServiceProbe): Text {
-  return outcome === 'ok' ? `probed ${unit} in its sandbox: it reaches etcd and the stores` : labelled('warning', problems);
 }
 
 function etcdText({ etcd, view, config, draft }: InitPlan): Text {

@@ -35,6 +35,7 @@ export function renewalUnitsOf(sources: ReadonlyMap<string, string>): Record<str
     [`${UNIT}.service`]: fileOf([
       '[Unit]',
       'Description=etcd-warden, compares its certificates with their sources',
+      'StartLimitIntervalSec=0',
       '',
       '[Service]',
       'Type=oneshot',

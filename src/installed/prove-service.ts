@@ -1,10 +1,10 @@
-/** Finds out for `init` whether the services can do what root has just done. */
+/** Finds out whether the services can do what root has just done. */
 import type { JobContext } from '../context.ts';
 import { exists } from '../init/files.ts';
 import { DAEMON_UNIT } from '../init/installed-service.ts';
 import { problemText } from './probe-protocol.ts';
 import { type ProbeResult, runProbe, RUNTIME_UNITS } from './run-probe.ts';
-import { readInstalledUnits } from './units.ts';
+import { type InstalledUnit, listUnitsInUse, readInstalledUnits } from './units.ts';
 
 export interface ServiceProbe {
   readonly unit: string;
@@ -12,17 +12,28 @@ export interface ServiceProbe {
   readonly problems: readonly string[];
 }
 
+type ProbeContext = Pick<JobContext, 'signal' | 'progress'>;
+
 /**
- * Probes the daemon's unit, and the service of each enabled timer.
+ * Probes the daemon's unit, which `init` advises to start, and the service of each timer that is in use.
  * @returns nothing if systemd does not run
  */
-export async function probeServices(file: string, { signal, progress }: Pick<JobContext, 'signal' | 'progress'>): Promise<ServiceProbe[]> {
+export async function probeServices(file: string, context: ProbeContext): Promise<ServiceProbe[]> {
   if (!(await exists(RUNTIME_UNITS))) return [];
-  const units = (await readInstalledUnits(file)).filter(({ name, isEnabled }) => isEnabled || name === DAEMON_UNIT);
-  if (units.length === 0) {
-    const reason = `it is missing or masked, or a drop-in names another configuration than ${file}`;
-    return [serviceProbeOf(DAEMON_UNIT, { kind: 'unchecked', reason })];
-  }
+  const daemon = (await readInstalledUnits(file)).filter(({ name }) => name === DAEMON_UNIT);
+  const ofTimers = (await listUnitsInUse(file, context.signal)).filter(({ name }) => name !== DAEMON_UNIT);
+  const units = [...daemon, ...ofTimers];
+  if (units.length > 0) return probeUnits(units, context);
+  const reason = `it is missing or masked, or a drop-in names another configuration than ${file}`;
+  return [serviceProbeOf(DAEMON_UNIT, { kind: 'unchecked', reason })];
+}
+
+export async function probeServicesInUse(file: string | undefined, context: ProbeContext): Promise<ServiceProbe[]> {
+  if (file === undefined || !(await exists(RUNTIME_UNITS))) return [];
+  return probeUnits(await listUnitsInUse(file, context.signal), context);
+}
+
+async function probeUnits(units: readonly InstalledUnit[], { signal, progress }: ProbeContext): Promise<ServiceProbe[]> {
   const probes: ServiceProbe[] = [];
   for (const unit of units) {
     progress({ step: 'try', message: `probing ${unit.name} in its sandbox` });

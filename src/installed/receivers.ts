@@ -2,11 +2,10 @@
 import { stat } from 'node:fs/promises';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { Config, Receiver } from '../config/types.ts';
-import { showUnits } from '../platform/start/tools.ts';
 import { fetchLocalDaemon } from './local-daemon.ts';
-import { isRunning, runProbe } from './run-probe.ts';
+import { runProbe } from './run-probe.ts';
 import { findStaleInputs } from './stale-inputs.ts';
-import { type InstalledUnit, readInstalledUnits } from './units.ts';
+import { type InstalledUnit, listUnitsInUse } from './units.ts';
 
 /** One way in which the service differs from this command. */
 interface Difference {
@@ -61,17 +60,10 @@ async function findStaleDifferences(file: string, { notify }: Config, signal: Ab
   });
 }
 
-async function listUnitsInUse(file: string, signal: AbortSignal): Promise<InstalledUnit[]> {
-  const inUse: InstalledUnit[] = [];
-  for (const unit of await readInstalledUnits(file)) {
-    const loaded = await showUnits([unit.name, unit.name.replace(/service$/, 'timer')], signal);
-    if (unit.isEnabled || loaded.some(isRunning)) inUse.push(unit);
-  }
-  return inUse;
-}
-
 async function probeReceivers(unit: InstalledUnit, { notify }: Config, signal: AbortSignal): Promise<Difference[]> {
   const result = await runProbe(unit, 'receivers', signal);
+  if (result.kind === 'cannot-start')
+    return notify.receivers.map(({ kind }) => ({ receiver: kind, message: `${unit.name} will not start: ${result.reason}` }));
   if (result.kind !== 'reported') return [{ message: `cannot tell whether ${unit.name} reaches the receivers: ${result.reason}` }];
   const differences: Difference[] = result.report.problems.map((problem) => ({ message: `inside ${unit.name}, ${problem}` }));
   for (const { kind } of notify.receivers) {

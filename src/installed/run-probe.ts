@@ -6,14 +6,16 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, type ErrorDetails } from '../errors.ts';
+import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
+import { serviceDirectives } from '../platform/instances/unit-syntax.ts';
 import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
 import { writeWithMode } from '../store/local/atomic-write.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { runBinary } from '../util/run-binary.ts';
 import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
-import { type InstalledUnit, SERVICE_UNITS } from './units.ts';
+import { type InstalledUnit, isRunning, SERVICE_UNITS } from './units.ts';
 
 export const RUNTIME_UNITS = '/run/systemd/system';
 /** systemd ends the probe first, unless it still waits for a mount. */
@@ -39,7 +41,7 @@ export async function runProbe(service: InstalledUnit, scope: ProbeScope, signal
     await writeWithMode(join(directory, 'zzzz.conf'), probeUnitOf(service, request), 0o644);
     await writeWithMode(request.outputFile, '', 0o600);
     await writeWithMode(unitFile, `[Unit]\nDescription=probe of ${service.name}\n`, 0o644);
-    return await startProbe(request, signal);
+    return withoutFalseFailure(await startProbe(request, signal), service);
   } catch (error) {
     signal.throwIfAborted();
     return { kind: 'unchecked', reason: asError(error).message };
@@ -48,8 +50,14 @@ export async function runProbe(service: InstalledUnit, scope: ProbeScope, signal
   }
 }
 
-export function isRunning(unit: Properties): boolean {
-  return !['inactive', 'failed'].includes(unit('ActiveState')[0] ?? 'inactive');
+/** The probe lacks two things that may let the service start: its hooks, and the path of its credentials. */
+function withoutFalseFailure(result: ProbeResult, { name, texts }: InstalledUnit): ProbeResult {
+  if (result.kind !== 'cannot-start') return result;
+  const directory = credentialsDirectoryOf(name);
+  if (result.reason.includes(directory))
+    return { kind: 'unchecked', reason: `only the service can read ${directory}: write credential:NAME in the configuration instead` };
+  const hooks = serviceDirectives(texts).get('ExecStartPre') ?? [];
+  return hooks.length === 0 ? result : { kind: 'unchecked', reason: `without its ExecStartPre=, it does not start: ${result.reason}` };
 }
 
 async function startProbe({ name, outputFile }: ProbeRequest, signal: AbortSignal): Promise<ProbeResult> {

@@ -71,7 +71,9 @@ async function runCheck([subject, run]: Check, context: JobContext): Promise<str
 /** A refused deletion is left out: it is the same for root, whose own test reports it. */
 async function checkStore(name: string, given: JobContext): Promise<void> {
   const context = withoutState(given);
-  await withStores(context.config, [name], context.logger, (stores) => requireWorkingStores(stores, context, STEPS));
+  // Watching backups needs only read access.
+  const steps = Object.keys(context.config.clusters).length === 0 ? (['list'] as const) : STEPS;
+  await withStores(context.config, [name], context.logger, (stores) => requireWorkingStores(stores, context, steps));
 }
 
 async function checkEtcd(cluster: ClusterConfig, { config, signal, logger }: JobContext): Promise<string[]> {

@@ -3,6 +3,7 @@ import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { DAEMON_UNIT, listEnabledServices } from '../init/installed-service.ts';
 import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
 import { readUnitFiles } from '../platform/instances/unit-files.ts';
+import { type Properties, showUnits } from '../platform/start/tools.ts';
 
 export const SERVICE_UNITS: readonly string[] = [DAEMON_UNIT, 'etcd-warden-once.service', 'etcd-warden-backup.service'];
 
@@ -34,6 +35,20 @@ export async function readInstalledUnits(file: string): Promise<InstalledUnit[]>
     units.push({ name, texts, argv: found.service.argv, environment, isEnabled: enabled.includes(name) });
   }
   return units.filter((unit) => configFileOf(unit) === file);
+}
+
+/** Returns the services that are enabled or running, or whose timer is. */
+export async function listUnitsInUse(file: string, signal: AbortSignal): Promise<InstalledUnit[]> {
+  const inUse: InstalledUnit[] = [];
+  for (const unit of await readInstalledUnits(file)) {
+    const loaded = await showUnits([unit.name, unit.name.replace(/service$/, 'timer')], signal);
+    if (unit.isEnabled || loaded.some(isRunning)) inUse.push(unit);
+  }
+  return inUse;
+}
+
+export function isRunning(unit: Properties): boolean {
+  return !['inactive', 'failed'].includes(unit('ActiveState')[0] ?? 'inactive');
 }
 
 function configFileOf({ argv, environment }: InstalledUnit): string {

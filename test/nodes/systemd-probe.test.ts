@@ -86,6 +86,7 @@ describe('beside a running daemon', () => {
     ['Environment=NODE_EXTRA_CA_CERTS=/etc/company-ca.pem', 'problems', /company-ca.pem, but .* no permission/],
     ['InaccessiblePaths=/etc/etcd-warden', 'problems', /will not start: .*config.yaml/],
     ['ReadWritePaths=/srv/missing', 'problems', /will not start: .*\/srv\/missing/],
+    ['ReadWritePaths=/srv/missing\nExecStartPre=+mkdir /srv/missing', 'unchecked', /without its ExecStartPre=/],
     ['User=other', 'unchecked', /running as another user/],
   ])('init reports the effect of %s, and still succeeds', async (setting, outcome, problem) => {
     expect(await probesWith(setting)).toMatchObject([{ outcome, problems: expect.arrayContaining([expect.stringMatching(problem)]) }]);
@@ -102,6 +103,11 @@ describe('beside a running daemon', () => {
     ]);
   });
 
+  test('config check --connect repeats the probe, and only warns', async () => {
+    const result = await runWith('ReadOnlyPaths=/var/lib/private/etcd-warden/backups', 'etcd-warden config check --connect');
+    expect(result).toMatchObject({ code: 0, stdout: expect.stringMatching(/: OK;[^]*inside etcd-warden.service, store/) });
+  });
+
   test('notify test uses the proxy and the CA of the service', async () => {
     expect(await host.sh('etcd-warden notify test')).toBe('webhook: sent\n');
     expect(await host.read(RECEIVED)).toBe('/first\n');
@@ -109,6 +115,7 @@ describe('beside a running daemon', () => {
 
   test.each([
     ['UnsetEnvironment=HTTPS_PROXY', 'inside etcd-warden.service, receiver.test is unreachable'],
+    ['InaccessiblePaths=/etc/etcd-warden', 'will not start'],
     ['Environment=NO_PROXY=example.org', 'lacks the current NO_PROXY'],
   ])('notify test fails if only the shell is up to date: %s', async (setting, reason) => {
     const result = await runWith(setting, `HTTPS_PROXY=${NETWORK.HTTPS_PROXY} etcd-warden notify test`);

@@ -5,6 +5,8 @@ import { type Text, verbatim } from '../../output/text.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterText } from '../../../util/names.ts';
 import { PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
+import type { ServiceProbe } from '../../../installed/prove-service.ts';
+import { probeText } from '../../output/service-probe.ts';
 
 const FLAGS = [
   ['--connect', 'with `check`: write, read, list and delete a small object on each store, and test for a limit on the size of requests'],
@@ -18,7 +20,7 @@ export const definition = defineCommand({
   exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
   examples: [
     ['etcd-warden config check --config ./config.yaml', 'before a restart'],
-    ['etcd-warden config check --connect', 'also test each store'],
+    ['etcd-warden config check --connect', 'also test each store; as root, from the installed service too'],
     ['etcd-warden config print', 'find out where a value comes from'],
   ],
   shows: 'all',
@@ -67,16 +69,30 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       clusters.length === 0 ? testStores(open, context, ['list']) : testStoresForBackups(open, context),
     );
   }
+  let probes: readonly ServiceProbe[] = [];
+  if (tried?.every(({ done }) => done.includes('list')) === true) {
+    const { probeServicesInUse } = await import('../../../installed/prove-service.ts');
+    probes = await probeServicesInUse(file, context);
+  }
   return {
     exitCode: tried?.some(({ error }) => error !== undefined) === true ? 1 : 0,
-    json: { file: file ?? null, clusters, stores, schedules, tried, notes, warnings: loaded.warnings },
+    json: {
+      file: file ?? null,
+      clusters,
+      stores,
+      schedules,
+      tried,
+      notes,
+      warnings: [...loaded.warnings, ...probes.flatMap(({ problems }) => problems)],
+    },
     text: [
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${clusterText(runs.cluster)}: ${nextRunsText(runs)}`),
       notes,
       file !== undefined && 'a running daemon applies changes to this file only after a reload',
       tried?.map(storeTestText),
-      tried && 'etcd was not contacted; use `etcd-warden status` to check it',
+      probes.map(probeText),
+      tried && probes.length === 0 && 'etcd was not contacted; use `etcd-warden status` to check it',
     ],
   };
 }
