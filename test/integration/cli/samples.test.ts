@@ -14,7 +14,7 @@ let cluster: Cluster;
 beforeAll(async () => {
   directory = temporaryDirectory('samples');
   cluster = await startCluster({ minor: '3.6', members: 1 });
-  const main = { endpoints: cluster.endpoints, retention: { keepDaily: 7, keepLast: 24 } };
+  const main = { endpoints: cluster.endpoints, retention: { keepDaily: 7, keepWithin: '2d' } };
   const stores = { disk: { type: 'local', path: join(directory, 'backups') } };
   writeFileSync(join(directory, 'config.yaml'), JSON.stringify({ stateDir: join(directory, 'state'), clusters: { main }, stores }));
   await cluster.etcdctl(['put', '/app/a', '1']);
