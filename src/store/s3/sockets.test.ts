@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { PlainAgent } from './sockets.ts';
 
 /** The body is longer than any buffer in the path, and differs at every offset. */
@@ -55,16 +55,11 @@ describe('a connection with one buffer', () => {
     agent.destroy();
   });
 
-  test('frees its buffer when it is closed', async () => {
-    respond = (_, response) => response.end('one');
+  test('does not mix its bytes with those of other connections', async () => {
+    respond = (_, response) => response.end(body);
     const agent = new PlainAgent();
-    const allocate = vi.spyOn(Buffer, 'allocUnsafeSlow');
-    const response = await sendRequest(agent);
-    const buffer = allocate.mock.results.map(({ value }) => value as Buffer).find(({ length }) => length === 1 << 20)!;
-    expect(buffer.length).toBe(1 << 20);
-    allocate.mockRestore();
-    await Promise.all([blocksOf(response), once(response.socket, 'close')]);
-    expect(buffer.length).toBe(0);
+    const bodies = await Promise.all(Array.from({ length: 3 }, () => sendRequest(agent).then(blocksOf)));
+    expect(bodies.map((blocks) => Buffer.concat(blocks).equals(body))).toEqual([true, true, true]);
     agent.destroy();
   });
 

@@ -5,10 +5,11 @@
  */
 import { Agent, type ClientRequestArgs } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { release } from '../release-buffer.ts';
 
 /** Parts of the buffer that no read reaches use no memory. */
 const READ_BYTES = 1 << 20;
+/** All connections share it, because each read is copied before the next one starts. */
+const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
 /** The agent passes `onread` on to node:net. */
 interface WithBuffer extends ClientRequestArgs {
@@ -21,7 +22,6 @@ export class PlainAgent extends Agent {
     options: ClientRequestArgs,
     onCreated?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
     const buffered: WithBuffer = {
       ...options,
       onread: {
@@ -34,8 +34,6 @@ export class PlainAgent extends Agent {
       },
     };
     const socket: Duplex | null | undefined = super.createConnection(buffered, onCreated);
-    // Some servers close the connection after each response.
-    socket?.once('close', () => release(buffer));
     return socket;
   }
 }
