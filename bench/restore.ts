@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { startGateway } from '../test/support/stores/s3-gateway.ts';
-import { startS3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
+import { startTcpProxy } from '../test/support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory, bytesUnder, type Database } from './databases.ts';
@@ -20,8 +20,8 @@ const LIMITS = {
   fromS3ToChain: { goal: 0.6, limit: 1.0 },
   fromFarS3ToChain: { goal: 0.7, limit: 1.0 },
   rssMiB: { goal: 200, limit: 240 },
-  /** The plan reads a few MiB before the download, whatever the size. */
-  readings: 1.1,
+  /** The plan reads a few MiB, and so does the first request of the download, which is abandoned for ranges. */
+  extraDownloadBytes: 16 * MIB,
 };
 
 /** A restore probes these addresses for a running member, so they are loopback addresses. */
@@ -120,17 +120,14 @@ async function compareFromS3(database: Database, { store }: Inputs, work: string
   const withinLimits = await compare(`restore from S3, ${database}`, first, [...near, ...far], rounds);
 
   // Restore three members on this host, through a proxy that counts the downloaded bytes.
-  await using proxy = await startS3FaultProxy(gateway.endpoint);
+  await using proxy = await startTcpProxy(link.endpoint);
   removeDirectory(out);
-  const flags = ['--initial-cluster', INITIAL_CLUSTER, '--member', 'all', ...s3Flags({ ...gateway, endpoint: proxy.url })];
+  const flags = ['--initial-cluster', INITIAL_CLUSTER, '--member', 'all', ...s3Flags({ ...gateway, endpoint: proxy.endpoint })];
   const run = await restore('s3://bench/ours', join(out, '{member}'), flags, awsEnvironment(gateway));
-  const fetched = proxy.requests.reduce((sum, { verb, path, headers }) => {
-    if (verb !== 'Get' || !decodeURIComponent(path).includes(object)) return sum;
-    const [, from, to] = /bytes=(\d+)-(\d+)/.exec(headers.range ?? '') ?? [];
-    return sum + (from === undefined ? stored : Number(to) - Number(from) + 1);
-  }, 0);
+  const fetched = proxy.received;
+  const maxReadings = Number((1 + LIMITS.extraDownloadBytes / stored).toFixed(2));
   console.log(
-    `\nthree members from S3: ${run.seconds.toFixed(2)} s, the ${(stored / MIB).toFixed(0)} MiB backup was read ${verdict(fetched / stored, LIMITS.readings)} times, ${(bytesUnder(out) / MIB).toFixed(0)} MiB written`,
+    `\nthree members from S3: ${run.seconds.toFixed(2)} s, the ${(stored / MIB).toFixed(0)} MiB backup was read ${verdict(fetched / stored, maxReadings)} times, ${(bytesUnder(out) / MIB).toFixed(0)} MiB written`,
   );
-  return withinLimits && fetched / stored <= LIMITS.readings;
+  return withinLimits && fetched / stored <= maxReadings;
 }
