@@ -5,13 +5,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { timeOfId } from '../src/format/ids.ts';
 import { parseKey } from '../src/format/object-keys.ts';
 import type { Cluster } from '../test/support/etcd/cluster.ts';
-import { until } from '../test/support/processes.ts';
-import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
+import { startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { DISTANT_SCHEDULE } from '../test/support/distant-schedule.ts';
+import { IDLE_PERIOD_MS, scheduleAt, untilIdle } from './daemon.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
 import { verdict } from './bounds.ts';
 import { listChildren, processUsage, table } from './measure.ts';
+import { measurePeakMemory, readMemory } from './memory.ts';
 import { EXECUTABLE } from './warden.ts';
 
 /** The backup interval of the simulated clusters. */
@@ -19,10 +20,6 @@ const INTERVAL_S = 15 * 60;
 /** Each cluster has 20 MB. */
 const GIB = 0.02;
 const LIMITS = { memoryMiB: 700, latestSeconds: INTERVAL_S, growth: 1.1 };
-const POLL_INTERVAL_MS = 500;
-/** The round is over when no job has run for this long. */
-const IDLE_PERIOD_MS = 5_000;
-const START_TIMEOUT_MS = 600_000;
 
 export interface FleetBenchOptions {
   readonly sizes: readonly number[];
@@ -114,23 +111,18 @@ async function measureRound(cluster: Cluster, clusters: number, recorded: number
     await using daemon = await startDaemon(config(DISTANT_SCHEDULE), { program: EXECUTABLE, timeoutMs: 2 * INTERVAL_S * 1000 });
     // A cluster without a backup gets its first backup immediately.
     await untilIdle(daemon, () => listBackupStarts(store).length >= clusters);
-    const restMiB = readMemoryMiB(daemon.pid);
+    const restMiB = readMemory(daemon.pid).totalMiB;
     const idle = readCpuSeconds(daemon.pid);
     await delay(60_000);
     const restPercent = ((readCpuSeconds(daemon.pid) - idle) / 60) * 100;
     const known = new Set(listBackupStarts(store).map(({ id }) => id));
     const due = new Date(Math.ceil((Date.now() + 5_000) / 1000) * 1000);
     const before = readCpuSeconds(daemon.pid);
-    daemon.reload(config(`${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} * * *`));
-    let peakMiB = 0;
-    const sampler = setInterval(() => (peakMiB = Math.max(peakMiB, readMemoryMiB(daemon.pid))), POLL_INTERVAL_MS);
+    daemon.reload(config(scheduleAt(due)));
     const fresh = (): readonly BackupStart[] =>
       listBackupStarts(store).filter(({ id, timeMs }) => !known.has(id) && timeMs >= due.getTime());
-    try {
-      await untilIdle(daemon, () => fresh().length >= clusters);
-    } finally {
-      clearInterval(sampler);
-    }
+    const finished = untilIdle(daemon, () => fresh().length >= clusters);
+    const { totalMiB: peakMiB } = await measurePeakMemory(daemon.pid, finished);
     const roundSeconds = (Date.now() - IDLE_PERIOD_MS - due.getTime()) / 1000;
     const cpuSeconds = readCpuSeconds(daemon.pid) - before;
     const warnings = daemon.log().flatMap(({ level, message, error }) => {
@@ -172,42 +164,10 @@ function listBackupStarts(store: string): readonly BackupStart[] {
   }
 }
 
-/** Resolves when the condition holds and no job has been running or queued for a few seconds. */
-async function untilIdle(daemon: Daemon, condition: () => boolean): Promise<void> {
-  let busyMs = Date.now();
-  await until(
-    async () => {
-      const jobs = (await daemon.metric('etcd_warden_jobs_queued'))! + (await daemon.metric('etcd_warden_jobs_running'))!;
-      if (jobs > (await countRecorders(daemon))) busyMs = Date.now();
-      return Date.now() - busyMs >= IDLE_PERIOD_MS && condition();
-    },
-    () => `the daemon does not become idle:\n${daemon.output().slice(-5000)}`,
-    { timeoutMs: START_TIMEOUT_MS + INTERVAL_S * 1000, everyMs: 2_000 },
-  );
-}
-
-/** Counts the change log recorders, whose jobs never finish. */
-async function countRecorders(daemon: Daemon): Promise<number> {
-  const { body } = await daemon.get('/metrics');
-  return body.split('\n').filter((line) => line.startsWith('etcd_warden_changes_waiting_bytes{')).length;
-}
-
 /** Returns the CPU seconds that the daemon and all its jobs have used, including jobs that have exited. */
 function readCpuSeconds(pid: number): number {
   // Fields 16 and 17 of proc(5), after the name in parentheses.
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
   const exitedSeconds = (Number(fields[13]) + Number(fields[14])) / 100;
   return exitedSeconds + [pid, ...listChildren(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
-}
-
-/** Returns the memory of the daemon and its jobs. Shared pages, such as those of the binary, count once. */
-function readMemoryMiB(pid: number): number {
-  const kib = [pid, ...listChildren(pid)].map((one) => {
-    try {
-      return Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${one}/smaps_rollup`, 'utf8'))?.[1] ?? 0);
-    } catch {
-      return 0;
-    }
-  });
-  return kib.reduce((sum, each) => sum + each, 0) / 1024;
 }

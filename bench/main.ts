@@ -11,6 +11,7 @@ import { benchDefrag } from './defrag.ts';
 import { benchFleet } from './fleet.ts';
 import { benchGet } from './get.ts';
 import { benchIdle } from './idle.ts';
+import { benchJobs } from './jobs.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
 import { benchQueries } from './queries.ts';
@@ -36,14 +37,15 @@ const USAGE = `npm run bench -- NAME
     [--with again]
   queries                            time of \`get\` for one key of a backup, and of \`status\`
   For these four:
-    [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\` and \`prepare\`
+    [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\`, \`jobs\` and \`prepare\`
     [--rounds 5]
-    [--s3]                             back up to a bucket, or restore from one, against the manual commands
+    [--s3]                             back up to a bucket, or restore from a near and a far one, against the manual commands
     [--other PATH]                     also measure this executable, such as one of an earlier commit, and fail if it is clearly faster
     [--keep]                           keep a backup and a snapshot of each database for later runs, and reuse kept ones
 
   prepare                            only create the databases and build the executable
   rss                                peak memory of a backup for each store and encryption
+  jobs                               peak memory of all processes of a backup, a single run, and a daemon with all jobs due
   idle [--gib 0.1]                   memory and CPU of a daemon that waits for its next backup
   page [--gib 0.5]                   response time and size of the status page, also while a backup runs
     [--clusters 20] [--backups 500]    how many clusters it shows, and how many backups each has
@@ -116,6 +118,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   },
   queries: () => benchQueries(comparison),
   rss: () => benchRss({ databases }),
+  jobs: () => benchJobs(databases),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
   catalog: () => benchCatalog({ rounds: Number(values.rounds), backups: Number(values.backups ?? 20_000), s3: values.s3 }),
   outage: () => benchOutage(),
