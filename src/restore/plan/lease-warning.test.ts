@@ -44,3 +44,9 @@ test('the leader key of a running member gets no command, because its holder ren
   leased.add(Buffer.from('/service/a/leader'), { isLeased: true, isRestored: true });
   expect(leased.adviceForLiveData()).toEqual({ warnings: [expect.stringContaining('/service/a/leader. Do not delete')], keysToDelete: [] });
 });
+
+test('the data of a member may be an old copy, so its warning still names the risk of a former primary', () => {
+  const leased = new LeasedKeys();
+  leased.add(Buffer.from('/service/a/leader'), { isLeased: true, isRestored: true });
+  expect(leased.adviceForLiveData().warnings).toEqual([expect.stringMatching(/an old copy.*can lose committed transactions/)]);
+});

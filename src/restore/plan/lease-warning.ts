@@ -9,7 +9,7 @@ const PATRONI = 'with Patroni, a former primary then promotes itself without a c
 /** It has no backticks, because such a command would get the endpoints of the old cluster. */
 const GENERAL_REMEDY = 'To prevent that, delete the key with etcdctl del before clients return';
 const LIVE_REMEDY =
-  'Do not delete them, because a running client such as Patroni holds its lock again. If this member has missed a failover, keep the former holder stopped until its lease has expired';
+  'Do not delete them, because a running client such as Patroni holds its lock again. If this member has missed a failover, or its data is an old copy, keep the former holder stopped until its lease has expired';
 
 export const UNKNOWN_LEASES_WARNING = `the data could not be searched for keys with a lease. Such keys return, so a former holder can regain a lock: ${PATRONI}. ${GENERAL_REMEDY}. \`etcd-warden keys\` shows the lease of each key`;
 
@@ -69,7 +69,8 @@ export class LeasedKeys {
     const samples = [this.#leaders, this.#others].filter(({ size }) => size > 0);
     if (samples.length === 0) return { warnings: [], keysToDelete: [] };
     const names = samples.map((sample) => sample.text()).join('; ');
-    return { warnings: [`keys with a lease keep the holders that this member knows: ${names}. ${LIVE_REMEDY}`], keysToDelete: [] };
+    const risk = this.#leaders.size > 0 ? `. Otherwise it regains the lock: ${PATRONI}` : '';
+    return { warnings: [`keys with a lease keep the holders that this member knows: ${names}. ${LIVE_REMEDY}${risk}`], keysToDelete: [] };
   }
 
   #markPrefixesOf(key: Buffer): void {
