@@ -9,6 +9,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
+import { fallbackDelayMsOf } from '../../etcd/cluster/known-members-file.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import { integer, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
 import type { Condition } from '../../notify/types.ts';
@@ -88,8 +89,9 @@ async function updateInEtcd(cluster: ClusterConfig, sender: string, { logger, si
   const tryInEtcd = async <Result>(call: (keys: KeysClient, deadline: AbortSignal) => Promise<Result>): Promise<Result | undefined> => {
     let keys: KeysClient | undefined;
     try {
-      keys = new KeysClient(accessOf(cluster));
-      return await call(keys, abortAfter(ETCD_TIMEOUT_MS, signal));
+      const access = accessOf(cluster);
+      keys = new KeysClient(access);
+      return await call(keys, abortAfter(ETCD_TIMEOUT_MS + fallbackDelayMsOf(access), signal));
     } catch (error) {
       logger.warn({ error: asError(error) }, 'cannot keep the record of notifications in etcd; the next run may repeat them');
       return undefined;

@@ -51,6 +51,11 @@ export function knownMembersPath({ name, endpoints, knownMembers, discover, user
   return join(knownMembers.stateDir, 'members', `${name}.${digestOf(endpoints.toSorted())}.json`);
 }
 
+/** A new client waits this long for a powered-off host before it tries remembered members. A short deadline must allow for that. */
+export function fallbackDelayMsOf(access: ClusterAccess): number {
+  return knownMembersPath(access) === undefined ? 0 : access.dialTimeoutMs;
+}
+
 /** Returns undefined if the file is missing, damaged or from a different version. */
 export async function readKnownMembers(path: string, signal: AbortSignal | undefined): Promise<KnownMembers | undefined> {
   try {

@@ -7,6 +7,7 @@
 import { join } from 'node:path';
 import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { asError, WardenError } from '../../errors.ts';
+import { fallbackDelayMsOf } from '../../etcd/cluster/known-members-file.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -136,7 +137,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
 
   async function tryInEtcd(operation: 'read' | 'write', signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
     try {
-      await work(abortAfter(ETCD_TIMEOUT_MS, signal));
+      await work(abortAfter(ETCD_TIMEOUT_MS + fallbackDelayMsOf(options.access), signal));
     } catch (error) {
       signal.throwIfAborted();
       const fields = { err: asError(error), key: key.toString() };

@@ -2,12 +2,14 @@
 /** Only m1 is configured, and it stops. The tests share one cluster, and run in order. */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type KnownMembers, knownMembersPath, readKnownMembers, writeKnownMembers } from '../../../src/etcd/cluster/known-members-file.ts';
 import { rememberMembers } from '../../../src/etcd/cluster/known-members.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { openMaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
+import { openRecord } from '../../../src/maintenance/record/maintenance-record.ts';
+import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -46,6 +48,18 @@ test('a member that hangs is bypassed', async () => {
   const impatient = { requestTimeoutMs: 3_000, dialTimeoutMs: 3_000 };
   expect(await probeCluster({ ...access, ...impatient })).toMatchObject({ fallback: 'confirmed' });
   expect(await openClient(impatient).readKey('/absent')).toBeUndefined();
+});
+
+test('the maintenance record is read past a member that hangs, with the default timeouts', async () => {
+  const [configured] = cluster.members;
+  configured!.pause();
+  onTestFinished(() => configured!.resume());
+  const logger = { ...silentLogger, warn: vi.fn<typeof silentLogger.warn>() };
+  const withDefaults = { ...access, dialTimeoutMs: 5_000, requestTimeoutMs: 10_000 };
+  const record = openRecord({ name: 'main', stateDir, keyPrefix: '/etcd-warden', access: withDefaults, logger, now: () => new Date() });
+  onTestFinished(() => record.close());
+  await record.read(signal);
+  expect(logger.warn).not.toHaveBeenCalled();
 });
 
 test('probes and open clients continue through the other members, and blame the member instead of the endpoint', async () => {
