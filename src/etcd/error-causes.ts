@@ -85,3 +85,14 @@ export function memberErrorOf(thrown: unknown): MemberError {
 export function withoutInternalFields({ code, message, hint }: MemberError): ErrorDetails {
   return { code, message, ...(hint === undefined ? {} : { hint }) };
 }
+
+/**
+ * etcd rejects requests above --max-request-bytes or --max-txn-ops. If a request exceeds the limit by more than 512
+ * KiB, its gRPC server rejects it first, with a different text. So does our own client above gRPC's limit.
+ */
+const TOO_LARGE = /request is too large|too many operations|received message (after decompression )?larger than max|send message larger/i;
+
+/** Whether the request was too large. Nothing was written, and a smaller transaction may succeed. */
+export function isTooLargeError(error: WardenError): boolean {
+  return TOO_LARGE.test(upstreamMessage(error));
+}

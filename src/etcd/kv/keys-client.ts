@@ -8,7 +8,7 @@ import { count } from '../../util/plural.ts';
 import { keysDenied, isTokenRejected } from '../client/call-errors.ts';
 import { TXN } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';
-import { upstreamMessage } from '../error-causes.ts';
+import { isTooLargeError, upstreamMessage } from '../error-causes.ts';
 import { LEASE_TTL } from '../transport/lease-ttl.ts';
 import { RANGE_PAGE } from '../transport/range-page.ts';
 import { COMPARE_MOD } from './single-key.ts';
@@ -54,18 +54,8 @@ const AMBIGUOUS_CODES = new Set<WardenError['code']>([
   'tls-failed',
   'etcd-failed',
 ]);
-/**
- * etcd rejects requests above --max-request-bytes or --max-txn-ops. If a request exceeds the limit by more than 512
- * KiB, its gRPC server rejects it first, with a different text. So does our own client above gRPC's limit.
- */
-const TOO_LARGE = /request is too large|too many operations|received message (after decompression )?larger than max|send message larger/i;
 /** etcd returns these errors before it proposes the transaction. */
 const REJECTED_BEFORE_PROPOSAL = /duplicate key|requested lease not found/;
-
-/** Whether the request was too large. Nothing was written, and a smaller transaction may succeed. */
-export function isTooLargeError(error: WardenError): boolean {
-  return TOO_LARGE.test(upstreamMessage(error));
-}
 
 export class KeysClient {
   readonly #access: ClusterAccess;

@@ -2,7 +2,7 @@
 import { WardenError } from '../../errors.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import type { PageRequest, RangePage } from '../transport/range-page.ts';
-import { isTooLargeError } from './keys-client.ts';
+import { isTooLargeError } from '../error-causes.ts';
 import { MAX_PAGE_KEYS } from './load-limit.ts';
 
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end (RangeRequest in api/etcdserverpb). */

@@ -4,7 +4,8 @@
  * rerun: the keys that were already written compare as equal.
  */
 import { asError, WardenError } from '../../errors.ts';
-import { keyText, isTooLargeError, type ConditionalPut, type KeysClient } from '../../etcd/kv/keys-client.ts';
+import { isTooLargeError } from '../../etcd/error-causes.ts';
+import { keyText, type ConditionalPut, type KeysClient } from '../../etcd/kv/keys-client.ts';
 import type { KeyDirectory } from '../types.ts';
 import type { Change, Put } from './types.ts';
 
