@@ -329,6 +329,17 @@ describe.concurrent.for([
     expect(Object.values(defrags)).toMatchObject(Object.values(written.defrags).map(({ atMs }) => ({ atMs })));
   });
 
+  test('the known members in the state directory outlast a run of the other release', async (context) => {
+    await using cluster = await startCluster({ minor: '3.6', members: 3 });
+    const host = new Host(context, { maintenance: { enabled: false } });
+    host.use(cluster.endpoints[0]!);
+    await host.run(before, 'run', '--once');
+    await host.run(after, 'run', '--once');
+    await cluster.members[0]!.stop();
+    await cluster.leader();
+    await host.run('today', 'run', '--once');
+  });
+
   test('status finds the active daemon in its leader key', async (context) => {
     const host = new Host(context);
     const etcd = await host.startEtcd('original');
