@@ -104,3 +104,15 @@ test('only maintenance.keep replaces an ignored retention, and a job that keeps 
   expect(Math.min(...keptHoursIn({ ...story, policy: { ...POLICY, compaction: 'on' } }))).toBe(72);
   expect(keptHoursIn({ ...story, compactedByOther: (hour) => Math.floor(hour / 4) })).toEqual([]);
 });
+
+test('a recorded retention is left to etcd, whose private settings may keep more by now', async () => {
+  const keptWithRecord = (used: UsedSettings) =>
+    keptHoursIn({
+      version: '3.6.16',
+      seenIn: () => [{ ...used, complete: false, isRecorded: true }, UNSEEN, UNSEEN],
+      compactedByOther: (hour) => hour - 7 * 24,
+    });
+  expect(keptWithRecord(await SPELLINGS.environment(1))).toEqual([]);
+  expect(keptWithRecord(await SPELLINGS.number(1))).toEqual([]);
+  expect(keptWithRecord(await SPELLINGS.flag(1)), 'a flag is read from the running process').not.toEqual([]);
+});

@@ -13,7 +13,7 @@ const PLAIN_NUMBER = /^\+?\d+$/;
 
 type AutoCompaction = ClusterState['autoCompaction'];
 
-type Retentions = Pick<ClusterState, 'autoCompaction' | 'ignoredRetention'>;
+type Retentions = Pick<ClusterState, 'autoCompaction' | 'isRetentionRecorded' | 'ignoredRetention'>;
 
 interface MemberSettings {
   readonly id: string;
@@ -53,10 +53,19 @@ export function retentionsOf(members: readonly MemberSettings[], remembered: Ign
     const ms = modeOf(used, version) === undefined ? retentionMsOf(settingOf(used, RETENTION) ?? '') : 0;
     return ms > 0 ? [{ member: id, ms }] : [];
   });
+  const isRetentionRecorded = members.some(({ used }, index) => typeof applied[index] === 'object' && hasRecordedRetention(used));
   return {
     autoCompaction: applied.find((each) => typeof each === 'object') ?? applied.find((each) => each === 'off'),
+    isRetentionRecorded,
     ignoredRetention: ignored.toSorted((a, b) => b.ms - a.ms)[0],
   };
+}
+
+/** Of the settings that the record completes, only flags come from the running process. With a file, etcd ignores them. */
+function hasRecordedRetention(used: UsedSettings | undefined): boolean {
+  if (used?.isRecorded !== true) return false;
+  const hasFlag = used.settings.some(({ name, source }) => name === RETENTION && source === 'flag');
+  return !hasFlag || configFileOf(used.settings) !== undefined;
 }
 
 /** Go's expvar page shows the command line, but neither the environment nor a configuration file. */

@@ -67,6 +67,8 @@ export function compactorOf({ policy, state }: Pick<View, 'policy' | 'state'>): 
  * With a retention of 1h, that is so if a revision from 2h15m ago is still there. An idle cluster has none.
  */
 export function isRetentionIgnored(keep: Keep, state: ClusterState): boolean {
+  // A retention that was raised since the record looks like one that etcd does not apply.
+  if (state.isRetentionRecorded === true) return false;
   const { members, nowMs, compactRevision } = state;
   const overdueMs = OVERDUE_CYCLES * ('ms' in keep ? keep.ms : REVISION_CYCLE_MS);
   // A restart resets the compactor, and may have corrected the setting.

@@ -252,6 +252,8 @@ export interface ClusterState {
   readonly kubernetesRevision?: bigint | undefined;
   /** The history that etcd is set to keep. Undefined if the setting cannot be seen, or does not matter now. */
   readonly autoCompaction?: Keep | 'off' | undefined;
+  /** That setting is known only from the record of `init`, and may have changed since. */
+  readonly isRetentionRecorded?: boolean;
   readonly ignoredRetention?: IgnoredRetention | undefined;
   /** Undefined without an earlier observation. */
   readonly growth?: Growth | undefined;
