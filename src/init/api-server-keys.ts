@@ -62,7 +62,8 @@ export function keysUnitsOf(path: string, services: readonly string[]): Record<s
   };
   for (const service of services) {
     const wants = service === DAEMON_UNIT ? ['[Unit]', `Wants=${WATCH_UNIT}`, ''] : [];
-    units[`${service}.d/encryption-config.conf`] = fileOf([...wants, ...credential]);
+    // The name sorts after init.conf, which resets the credentials on systemd 247 and 248.
+    units[`${service}.d/keys.conf`] = fileOf([...wants, ...credential]);
   }
   return units;
 }

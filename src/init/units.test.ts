@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { keysUnitsOf } from './api-server-keys.ts';
 import { dropInOf } from './units.ts';
 
 const OWN = 'LoadCredential=age-identity:/etc/credstore/etcd-warden.age-identity';
@@ -22,4 +23,10 @@ test.each([247, 248])('systemd %i does not start a unit with a missing credentia
 
 test.each([249, 252, undefined])('systemd %s keeps the optional credentials of the unit', (systemd) => {
   expect(credentialLines(systemd)).toEqual([OWN]);
+});
+
+test("systemd reads the drop-in with the API server's keys after the one that resets the credentials", () => {
+  const resetting = 'etcd-warden.service.d/init.conf';
+  const ofKeys = Object.keys(keysUnitsOf('/etc/enc.yaml', ['etcd-warden.service'])).filter((name) => name.endsWith('.conf'));
+  expect([...ofKeys, resetting].toSorted()).toEqual([resetting, expect.any(String)]);
 });

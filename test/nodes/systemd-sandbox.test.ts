@@ -58,7 +58,7 @@ test('both timers test the keys, a lost file costs no backup, and the advice for
   expect(withoutFile).toContain('were not tested');
 
   await loseKey(host);
-  await host.sh('rm /etc/systemd/system/*.d/encryption-config.conf');
+  await host.sh('rm /etc/systemd/system/*.d/keys.conf');
   const withOldUnits = await runUnit(host);
   expect(withOldUnits).toContain('stored and confirmed');
   const advised = withOldUnits.match(/\w+Credential=[^`]+/g) ?? [];
