@@ -1,7 +1,7 @@
 /** Lets the services test the API server's encryption keys, without permission to read any other file. */
 import { isAbsolute } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
-import { findApiServerFile } from '../platform/encryption-config.ts';
+import { findApiServerFile, readPresentKeys } from '../platform/encryption-config.ts';
 import { keysCredentialOf, MISSING_KEYS } from '../platform/encryption-credential.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
 import { orUndefined } from '../util/fallback.ts';
@@ -26,6 +26,9 @@ export async function addApiServerKeys(
   const used = kubernetes.encryptionConfig === undefined ? await findApiServerFile(endpoints, signal) : undefined;
   const path = kubernetes.encryptionConfig ?? used?.path;
   if (path === undefined || !isAbsolute(path)) return undefined;
+  // Any process can call itself an API server, and the same path can be another file outside its container.
+  const keys = await readPresentKeys({ endpoints, kubernetes: { ...kubernetes, encryptionConfig: path } }, undefined, signal);
+  if (used !== undefined && keys === undefined) return undefined;
   // The service sees the flag, but not the pod manifest or the working directory that maps it to a path of the host.
   if (used !== undefined && used.flag !== path) draft.set(draft.option('kubernetes.encryptionConfig'), path);
 

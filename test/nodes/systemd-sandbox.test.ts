@@ -77,6 +77,13 @@ test('the keys are tested that a private pod manifest mounts under another path'
   expect(await runUnit(host)).toContain(KEY_MISSING);
 });
 
+test('init gives the service no file that a process names, unless it is an encryption configuration', async () => {
+  const host = await addHost('unrelated');
+  await host.write('/etc/unrelated', 'private', '600');
+  await addApiServer(host, '/etc/unrelated');
+  expect(await host.sh('etcd-warden init --dry-run --json')).not.toContain(':/etc/unrelated');
+});
+
 test('the daemon stores the current host files wherever they lie, and reports one that it cannot follow', async () => {
   const host = await addHost('files');
   const files = ['/root/a', '/home/ops/pki/b', '/var/tmp/pki/c', '/opt/closed/d', '/home/ops/v1/e', '/tmp/f'];
