@@ -2,7 +2,7 @@
 import { isAbsolute } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
 import { findApiServerFile, readPresentKeys } from '../platform/encryption-config.ts';
-import { keysCredentialOf, MISSING_KEYS } from '../platform/encryption-credential.ts';
+import { keysCredentialOf, MISSING_FILE } from '../platform/encryption-credential.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { resolveLinks } from './directories.ts';
@@ -49,7 +49,7 @@ export function keysUnitsOf(path: string, services: readonly string[]): Record<s
     '[Service]',
     "# Each backup tests the API server's encryption keys. If the file is gone, the service still starts, and warns.",
     `LoadCredential=${name}:${escaped(path)}`,
-    `SetCredential=${name}:${MISSING_KEYS}`,
+    `SetCredential=${name}:${MISSING_FILE}`,
   ];
   const units: Record<string, string> = {
     [`${CERTIFICATES_UNIT}.service`]: certificateUnitsOf([path]).service,

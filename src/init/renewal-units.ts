@@ -11,11 +11,11 @@ const UNIT = 'etcd-warden-renewal';
 const LAST_RENEWAL = `/run/${UNIT}`;
 
 /** Its arguments are pairs of a credential name and its source. It is a shell script, because Node would cost more each minute. */
-const COMPARE_SCRIPT = [
+const compareScriptOf = (optionalPattern: string): string[] => [
   `cd ${credentialsDirectoryOf(DAEMON_UNIT)} 2>/dev/null || exit 0;`,
   'while [ $# -gt 0 ]; do',
-  // The service starts without the API server's keys, so their absence must not hold back a certificate.
-  `  [ -s "$2" ] && [ -e "$1" ] || case $1 in ${KEYS_CREDENTIAL_PREFIX}*) shift 2; continue;; *) exit 0;; esac;`,
+  // The service starts without an optional file, so its absence must not hold back a certificate.
+  `  [ -s "$2" ] && [ -e "$1" ] || case $1 in ${optionalPattern}) shift 2; continue;; *) exit 0;; esac;`,
   '  sources="$sources $(cksum <"$2")"; copies="$copies $(cksum <"$1")"; shift 2;',
   'done;',
   `[ "$sources" != "$copies" ] || exec rm -f ${LAST_RENEWAL};`,
@@ -26,11 +26,13 @@ const COMPARE_SCRIPT = [
 
 /**
  * @param sources the files, by credential name
+ * @param optional the names of those that may be missing, besides the API server's keys
  * @returns the contents, by path in the directory of units
  */
-export function renewalUnitsOf(sources: ReadonlyMap<string, string>): Record<string, string> {
+export function renewalUnitsOf(sources: ReadonlyMap<string, string>, optional: readonly string[] = []): Record<string, string> {
   const pairs = Array.from(sources, ([name, path]) => `${name} ${word(path)}`);
-  const command = ["/bin/sh -c '", ...COMPARE_SCRIPT, "' sh", ...pairs].join(' \\\n  ');
+  const script = compareScriptOf([`${KEYS_CREDENTIAL_PREFIX}*`, ...optional].join('|'));
+  const command = ["/bin/sh -c '", ...script, "' sh", ...pairs].join(' \\\n  ');
   return {
     [`${UNIT}.service`]: fileOf([
       '[Unit]',

@@ -74,6 +74,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const needs: ServiceNeeds = {
     config: draft.path,
     credentials: systemd.supportsCredentials ? credentials : new Map(),
+    optionalCredentials: Object.values(access.credentialVariables),
     systemd: systemd.version,
     variables: Object.entries(access.credentialVariables).map(([name, file]) => `${name}=${credentialsDirectoryOf('%n')}/${file}`),
     environmentFile: Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined,
@@ -194,7 +195,7 @@ function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, k
     for (const [name, content] of Object.entries(keysUnitsOf(keysFile, services))) contents.set(name, content);
   }
   if (renewable.size > 0) {
-    for (const [name, content] of Object.entries(renewalUnitsOf(renewable))) contents.set(name, content);
+    for (const [name, content] of Object.entries(renewalUnitsOf(renewable, needs.optionalCredentials))) contents.set(name, content);
   }
   const wants = watchesCertificates ? `${CERTIFICATES_UNIT}.path` : undefined;
   contents.set(`${DAEMON_UNIT}.d/init.conf`, dropInOf(needs, wants));

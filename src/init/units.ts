@@ -1,5 +1,6 @@
 /** Renders the systemd files that let the hardened units work with a configuration. */
 import { usageError } from '../errors.ts';
+import { MISSING_FILE } from '../platform/encryption-credential.ts';
 import { isInHome, isTemporary } from '../platform/sandbox.ts';
 
 export const CERTIFICATES_UNIT = 'etcd-warden-certificates';
@@ -17,6 +18,8 @@ export interface ServiceNeeds {
   readonly config: string;
   /** The source files, by credential name. */
   readonly credentials: ReadonlyMap<string, string>;
+  /** The names of the credentials without which the service must still start. */
+  readonly optionalCredentials?: readonly string[];
   /** The version of systemd, if it is known. */
   readonly systemd?: number | undefined;
   /** Environment variables whose values are already in the syntax of a unit. */
@@ -43,6 +46,7 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
     ...(environmentFile === undefined ? [] : [`EnvironmentFile=${escaped(environmentFile)}`]),
     ...(failsWithoutCredential ? ['# This systemd fails on the optional credentials of the unit, so drop them.', 'LoadCredential='] : []),
     ...[...credentials].map(([name, path]) => `LoadCredential=${name}:${escaped(path)}`),
+    ...(needs.optionalCredentials ?? []).map((name) => `SetCredential=${name}:${MISSING_FILE}`),
     ...new Set(paths.flatMap(accessTo)),
     ...(lacksUserNamespaces && !readsAllFiles ? ['# This host has user.max_user_namespaces=0.', 'PrivateUsers=no'] : []),
     ...(readsAllFiles

@@ -16,6 +16,8 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { requireWorkingStores, withoutState } from '../init/stores.ts';
 import { testConnection } from '../notify/post.ts';
 import { describeUnreadableKeys } from '../platform/encryption-config.ts';
+import { MISSING_FILE } from '../platform/encryption-credential.ts';
+import { readText } from '../platform/instances/files.ts';
 import { findEtcd } from '../restore/build/etcd-binaries.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
@@ -124,6 +126,8 @@ async function checkCaFiles(): Promise<string[]> {
     for (const path of value.split(':')) {
       const failure = await access(path, constants.R_OK).then(() => undefined, readFailure);
       if (failure !== undefined) problems.push(`${name} names ${path}, but ${failure} (see docs/install.md#proxy-and-private-ca)`);
+      else if ((await readText(path)) === MISSING_FILE)
+        problems.push(`the file of ${name} is gone (\`systemctl cat etcd-warden\` shows its path)`);
     }
   }
   return problems;

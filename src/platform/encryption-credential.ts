@@ -9,7 +9,7 @@ import { sandboxOf } from './sandbox.ts';
 
 export const KEYS_CREDENTIAL_PREFIX = 'encryption-config';
 /** systemd delivers this text if the file is gone. Without a default, it would not start the service. */
-export const MISSING_KEYS = 'missing';
+export const MISSING_FILE = 'missing';
 /** The name of a credential is a file name, which has at most 255 bytes. */
 const MAX_PATH_LENGTH = 200;
 
@@ -22,7 +22,7 @@ export async function readKeysCredential(path: string, env: Environment = proces
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   if (directory === '') return undefined;
   const text = await readText(join(directory, keysCredentialOf(path)));
-  return text === MISSING_KEYS ? undefined : text;
+  return text === MISSING_FILE ? undefined : text;
 }
 
 /**
@@ -37,5 +37,5 @@ export function withKeysAdvice(problem: string, path: string | undefined, env: E
     return `${problem}; in the Helm chart, set controlPlane.encryptionConfig to its path on the control-plane nodes: ${file}`;
   if (path === undefined) return `${problem}; set kubernetes.encryptionConfig to ${file}`;
   const name = keysCredentialOf(path);
-  return `${problem}; if the file exists, add \`LoadCredential=${name}:${path}\` and \`SetCredential=${name}:${MISSING_KEYS}\` to the service, and restart it (docs/install.md#systemd-service)`;
+  return `${problem}; if the file exists, add \`LoadCredential=${name}:${path}\` and \`SetCredential=${name}:${MISSING_FILE}\` to the service, and restart it (docs/install.md#systemd-service)`;
 }

@@ -8,6 +8,7 @@ import { initAndStart, untilReady, untilSucceeds } from '../support/nodes/system
 import { startSite, type Site } from '../support/nodes/systemd/site.ts';
 
 const PKI = '/etc/client/pki';
+const COMPANY_CA = '/root/company-ca.pem';
 const DELIVERED = '/run/credentials/etcd-warden.service';
 const HAS_CURRENT_FILES = [
   `cmp ${DELIVERED}/etcd-ca.crt ${PKI}/ca.crt`,
@@ -27,9 +28,18 @@ beforeAll(async () => {
   await host.sh(`mkdir /etc/client; cp -r ${ETCD_PKI} /etc/client/first; ln -s first ${PKI}`);
   await host.write('/run/systemd/system/etcd-warden-renewal.timer.d/fast.conf', '[Timer]\nOnUnitInactiveSec=2s\nAccuracySec=1s\n');
   const tls = [`--cacert=${PKI}/ca.crt`, `--cert=${PKI}/member.crt`, `--key=${PKI}/member.key`];
-  await initAndStart(host, [`--endpoints=${etcd.clientUrl(host)}`, ...tls]);
+  await host.write(COMPANY_CA, createCa('company').certificate);
+  await initAndStart(host, [`--endpoints=${etcd.clientUrl(host)}`, ...tls], { env: { NODE_EXTRA_CA_CERTS: COMPANY_CA } });
 });
 afterAll(() => site.stop());
+
+// The file stays missing, which must hold back none of the renewals below.
+test("the daemon starts without a CA file that init took from root's shell, and the probe names the loss", async () => {
+  await host.sh(`rm ${COMPANY_CA}`);
+  await untilSucceeds(host, `grep -qx missing ${DELIVERED}/node-extra-ca-certs`);
+  await untilReady(host);
+  expect(await host.sh('etcd-warden config check --connect')).toContain('the file of NODE_EXTRA_CA_CERTS is gone');
+});
 
 /** Runs a script in /etc/client, where the directory `$new` has a new certificate, its key, and a bundle with one more CA. */
 async function renew(script: string): Promise<void> {
