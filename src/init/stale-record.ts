@@ -1,4 +1,5 @@
 /** Compares the record of the local etcd with what root reads now. The service cannot do that itself. */
+import { stat } from 'node:fs/promises';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
 import { memberText } from '../util/names.ts';
 import { planRecord } from './etcd-record.ts';
@@ -14,11 +15,27 @@ export async function findRecordWarnings(configFile: string | undefined, signal:
   const plan = await planRecord(signal).catch(() => undefined);
   signal.throwIfAborted();
   if (plan === undefined) return [`${RECORD_FILE} was not checked, because the settings of etcd could not be read in time`];
-  const problems = recordProblemsOf(plan.running, await readRecord());
+  const entries = await readRecord();
+  const problems = recordProblemsOf(plan.running, entries);
+  if (problems.length === 0) problems.push(...(await describeChangedFiles(plan.running, entries)));
   const dropIns = await Promise.all(plan.files.filter(({ path }) => path !== RECORD_FILE).map(readState));
   if (problems.length === 0 && dropIns.some((state) => state !== 'same'))
     problems.push("the drop-in etcd-disks.conf, through which the service measures etcd's disks, is missing or stale");
   return problems.map((problem) => `${problem}: run \`${RECORD_COMMAND}\``);
+}
+
+/** The service cannot tell that the recorded settings in a changed private file are the same, so its `members` check is unknown. */
+async function describeChangedFiles(running: readonly RecordedEtcd[], entries: readonly RecordedEtcd[]): Promise<string[]> {
+  const recorded = entries.flatMap(({ files }) => files);
+  const problems: string[] = [];
+  for (const { path, modifiedMs } of running.flatMap(({ files }) => files)) {
+    const hasChanged = recorded.some((file) => file.path === path && file.modifiedMs !== modifiedMs);
+    if (!hasChanged) continue;
+    const stats = await stat(path).catch(() => undefined);
+    const isPrivate = stats !== undefined && (stats.mode & 0o004) === 0;
+    if (isPrivate) problems.push(`${path} has changed since it was recorded for the service`);
+  }
+  return problems;
 }
 
 export function recordProblemsOf(running: readonly RecordedEtcd[], entries: readonly RecordedEtcd[]): string[] {

@@ -110,4 +110,7 @@ test('the retention of etcd is known wherever it is set, and a stale record is r
   await host.write('/run/systemd/system/etcd-warden.service.d/hidepid.conf', '[Service]\nProtectProc=invisible\n');
   await host.sh(INIT);
   await expectKept(10);
+
+  await host.sh('touch /etc/default/etcd');
+  expect((await host.attempt('etcd-warden doctor')).stdout).toContain('/etc/default/etcd has changed since it was recorded');
 });
