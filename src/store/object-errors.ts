@@ -5,6 +5,10 @@ export function missing(where: string, key: string, cause?: unknown): WardenErro
   return new WardenError('object-missing', `${where}: ${key} does not exist`, { cause });
 }
 
+export function deletedMeanwhile(where: string, key: string, cause: unknown): WardenError {
+  return new WardenError('object-missing', `${where}: ${key} was deleted while it was being read`, { cause });
+}
+
 export function alreadyExists(where: string, key: string): WardenError {
   return new WardenError('object-exists', `${where}: ${key} already exists, and etcd-warden never overwrites an object`);
 }

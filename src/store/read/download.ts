@@ -2,7 +2,7 @@
 import { WardenError } from '../../errors.ts';
 import { CallFault, truncatedResponseError } from '../calls.ts';
 import { validKey } from '../keys.ts';
-import { missing, replaced, tooLong, tooShort } from '../object-errors.ts';
+import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
 import type { GetOptions } from '../types.ts';
 import { readBody } from './body.ts';
 import type { ReadSlot } from './limiter.ts';
@@ -99,9 +99,12 @@ export class Download {
     } catch (error) {
       if (!(error instanceof CallFault)) throw error;
       const { diagnosis, cause } = error;
-      if (diagnosis.fault === 'missing') throw missing(source.location, key, cause);
+      const hasExisted = etag !== undefined;
+      if (diagnosis.fault === 'missing' && !hasExisted) throw missing(source.location, key, cause);
       if (diagnosis.fault === 'range') throw tooShort(source.location, key, at, end ?? at);
-      throw replaced(source.location, key, cause);
+      // Some servers also fail If-Match when the object no longer exists. A pruned backup must not look damaged.
+      const isDeleted = diagnosis.fault === 'missing' || (await isListed?.(signal)) === false;
+      throw isDeleted ? deletedMeanwhile(source.location, key, cause) : replaced(source.location, key, cause);
     }
   }
 

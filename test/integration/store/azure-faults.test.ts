@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ContainerClient } from '@azure/storage-blob';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { AzureStoreConfig } from '../../../src/config/types.ts';
 import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Tuning } from '../../../src/store/tuning.ts';
@@ -275,6 +275,23 @@ describe('data in transit', () => {
     });
     await store.delete(key, { signal });
     await expect(store.get(key, { signal })).rejects.toMatchObject({ code: 'object-missing' });
+  });
+
+  test('a blob that is deleted between two of its ranges is reported as missing, not as damaged', async () => {
+    const key = newKey();
+    const length = 4 << 20;
+    const raw = container.getBlockBlobClient(`backups/${key}`);
+    await raw.upload(Buffer.alloc(length), length);
+    const ranged = open({}, { rangeBytes: 64 << 10 });
+    onTestFinished(() => ranged.close());
+    const reader = ranged.stream(key, { signal })[Symbol.asyncIterator]();
+    await reader.next();
+    await reader.next(); // the first range
+    await raw.delete();
+    await expect(Array.fromAsync({ [Symbol.asyncIterator]: () => reader })).rejects.toMatchObject({
+      code: 'object-missing',
+      message: expect.stringContaining('was deleted while it was being read'),
+    });
   });
 
   test.each([0, 1, 2])('an upload that is stopped by a signal after %i blocks leaves nothing', async (blocks) => {
