@@ -27,6 +27,7 @@ import { withHeadroom } from '../platform/headroom/rule.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
+import { chainOf } from '../etcd/error-causes.ts';
 import { provesDamage } from '../verify/verify.ts';
 import { areTrusted, type ReadSegmentOptions } from '../changes/segments/read-segments.ts';
 import { readStoredChanges } from '../changes/segments/stored-segments.ts';
@@ -171,6 +172,13 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
       return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was being read` };
+    if (backup !== undefined && isSegmentGone(error))
+      return {
+        store: store.name,
+        id: backup.id,
+        outcome: 'inconclusive',
+        reason: `the change log was joined or pruned meanwhile: ${message}`,
+      };
     result = {
       store: store.name,
       ...(backup === undefined ? {} : { id: backup.id }),
@@ -183,6 +191,12 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
   }
   if (backup !== undefined) await recordResult(result, backup, stores, context);
   return result;
+}
+
+/** The drill has just listed the segment, so its absence means a removal since then. */
+function isSegmentGone(error: Error): boolean {
+  const codes = chainOf(error).map((each) => errorDetails(each).code);
+  return codes.includes('changes-damaged') && codes.includes('object-missing');
 }
 
 /** Changes recorded before the first signature cannot be restored, so the drill then uses the backup alone. */

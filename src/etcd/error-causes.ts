@@ -42,7 +42,7 @@ export class EndpointsError extends WardenError {
 }
 
 /** The error and everything that caused it, outermost first. */
-function chainOf(error: unknown): Error[] {
+export function chainOf(error: unknown): Error[] {
   if (!(error instanceof Error)) return [];
   return [error, ...(error instanceof EndpointsError ? error.failures : [error.cause]).flatMap(chainOf)];
 }

@@ -1,7 +1,8 @@
 // @programs etcd-3.6
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import type { ProgressEvent } from '../../../src/context.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { drill } from '../../../src/drill/drill.ts';
 import { program } from '../../../tools/programs.ts';
@@ -13,7 +14,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 const directory = temporaryDirectory('drill-changes');
 afterAll(() => removeDirectory(directory));
 
-test('with a change log, a drill restores a random point in time after a backup', async () => {
+test('with a change log, a drill restores a random point in time after a backup, and a segment that is removed meanwhile is no damage', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const subject = product({ directory, cluster, clusterOptions: { drill: { etcd: program('etcd', '3.6'), sharedDisk: true } } });
   await cluster.fill({ keys: 50, valueBytes: 100 });
@@ -30,4 +31,12 @@ test('with a change log, a drill restores a random point in time after a backup'
   expect(line).toMatchObject({ outcome: 'ok', level: 'started' });
   expect(Number(line!.revision)).toBeGreaterThan(Number(revision));
   expect(Number(line!.revision)).toBeLessThanOrEqual(Number(last));
+
+  const removeSegment = ({ step }: ProgressEvent): void => {
+    if (step === 'drill') rmSync(path, { force: true });
+  };
+  expect(await drill({ cluster: 'main' }, subject.context({ progress: removeSegment }))).toMatchObject([{ outcome: 'inconclusive' }]);
+
+  writeFileSync(path, Buffer.alloc(body.length));
+  expect(await drill({ cluster: 'main' }, subject.context())).toMatchObject([{ outcome: 'failed', code: 'changes-damaged' }]);
 });
