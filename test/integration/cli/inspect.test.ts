@@ -8,6 +8,7 @@ import { runCli } from '../../../src/cli/run.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { withOwnState } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startS3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { configMapValue, secretValue } from '../../support/kubernetes/kubernetes.ts';
 import { freePorts } from '../../support/network/ports.ts';
@@ -282,6 +283,25 @@ describe('history', () => {
     const secret = await call(at('history', second, '/registry/secrets/default/db', '--values'));
     expect(secret.out).toContain('v1 Secret default/db (masked)');
     expect((await call(at('history', 'latest', '/nothing'))).code).toBe(10);
+  });
+
+  test('--all searches the backups of a bucket concurrently, and lists them in a fixed order', async () => {
+    const ids: string[] = [];
+    const middleIsSearched = Promise.withResolvers<void>();
+    let isSearching = false;
+    // The oldest backup responds only after the next one has reached its last request.
+    await using proxy = await startS3FaultProxy(gateway.endpoint, ({ verb, path }) => {
+      if (!isSearching) return undefined;
+      if (verb === 'Get' && path.includes(`${ids[1]}.index`)) middleIsSearched.resolve();
+      return path.includes(`${ids[0]}.db`) ? middleIsSearched.promise : undefined;
+    });
+    const s3 = { gateway: { ...gateway, endpoint: proxy.url }, bucket: 'far' };
+    await gateway.createBucket(s3.bucket);
+    const far = product({ directory: join(directory, 'far'), cluster, s3, noDisk: true, clusterOptions: { coordinate: false } });
+    while (ids.length < 3) ids.push((await far.backup()).id);
+    isSearching = true;
+    const { json } = await call(['history', 'latest', '/app/empty', '--all', '--json', '--config', far.configPath]);
+    expect(json).toMatchObject({ skipped: [], history: [{ heldBy: ids }] });
   });
 });
 
