@@ -35,6 +35,11 @@ const INTERVAL_MS = 10 * 60_000;
 /** The interval while a store that may know a leftover is unreachable. */
 const OUTAGE_INTERVAL_MS = 15_000;
 
+const PENDING_ADVICE =
+  'they were still waiting for a base backup, so nothing shows whose they are. Delete these files, unless another daemon on this host records them';
+const UNMATCHED_ADVICE =
+  'the stores have no backup of their generation, or they were recorded for other encryption. A daemon with their stores and recipients uploads them. If there will be none, delete these files';
+
 /** Another daemon may still be writing its newest file. It closes each file after `changes.every`. */
 export function abandonedAfterMs({ changes }: ClusterConfig): number {
   return ABANDONED_MS + changes.everyMs;
@@ -120,10 +125,8 @@ export class Leftovers {
     for (const [directory, files] of Map.groupBy(staying, ({ path }) => dirname(path))) {
       if (this.#warnedDirectories.has(directory)) continue;
       this.#warnedDirectories.add(directory);
-      this.#context.logger.warn(
-        { path: directory },
-        `unsent changes stay on disk (${count(files.length, 'file')}): the stores have no backup of their generation, or they were recorded for other encryption. A daemon with their stores and recipients uploads them. If there will be none, delete these files`,
-      );
+      const advice = basename(directory) === PENDING ? PENDING_ADVICE : UNMATCHED_ADVICE;
+      this.#context.logger.warn({ path: directory }, `unsent changes stay on disk (${count(files.length, 'file')}): ${advice}`);
     }
   }
 }
