@@ -7,8 +7,11 @@ import { openRecords } from '../../mvcc/records.ts';
 
 /** etcd-warden has one lease for its lock, and one for the active daemon. Many more must belong to other clients. */
 const MAX_LEASES = 4;
-/** How many revisions before the newest are searched. A backup takes its lock just before the snapshot, so few are needed. */
-const SEARCHED_REVISIONS = [0n, 8n, 1_000n];
+/**
+ * How many revisions before the newest are searched. A backup takes its lock just before the snapshot, so few are needed.
+ * The first backup of a cluster writes one more key after its lock.
+ */
+const SEARCHED_REVISIONS = [0n, 1n, 8n, 1_000n];
 /** Each search stops after this many bytes, because they may come from a store. */
 const MAX_SEARCHED_BYTES = 2 ** 20;
 
