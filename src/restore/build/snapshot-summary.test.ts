@@ -19,7 +19,7 @@ async function summarize(
   keys: readonly string[],
   more: BucketContents = {},
 ): Promise<SnapshotSummary & { readonly reads: number; readonly roundTrips: number }> {
-  const { bytes } = boltFile({ meta: [], alarm: [], ...more, key: records(keys) }, { fanout: 4, inlineBytes: 0 });
+  const { bytes } = boltFile({ meta: [], alarm: [], key: records(keys), ...more }, { fanout: 4, inlineBytes: 0 });
   const trips = new RoundTrips();
   const file: RandomAccess = {
     size: bytes.length,
@@ -62,4 +62,12 @@ test('the leased keys are unknown if a lease has no key among the newest records
   expect((await summarize(plain)).leasedKeys).toEqual([]);
   expect((await summarize(plain, { lease: [[id, encode([1, 7n], [2, 60n])]] })).leasedKeys).toBeUndefined();
   expect((await summarize(plain, { lease: [['short', '']] })).leasedKeys).toBeUndefined();
+});
+
+test('the lock of a first backup is found although large values precede it, and another key follows it', async () => {
+  const large = records(Array.from({ length: 20 }, (_, index) => `/app/${index}`.padEnd(2 ** 19)));
+  const lock = [encodeRevision({ main: 22n, sub: 0n, tombstone: false }), encode([1, '/lock'], [6, 7n])] as const;
+  const identity = [encodeRevision({ main: 23n, sub: 0n, tombstone: false }), encode([1, '/identity'])] as const;
+  const lease = [[Buffer.from('0000000000000007', 'hex'), encode([1, 7n], [2, 60n])]] as const;
+  expect((await summarize([], { key: [...large, lock, identity], lease })).leasedKeys?.map(String)).toEqual(['/lock']);
 });
