@@ -22,7 +22,8 @@ export function settingsGapsOf(member: string, { complete, isRecorded, changedFi
 
 /** @param path undefined if the data directory is unknown */
 export function hiddenDiskGapOf(member: string, path: string | undefined, origin: 'detected' | 'configured'): string {
-  const remedy = origin === 'detected' ? `${REMEDY}, and restart the service` : 'check that this directory is mounted, and that this user can reach it';
+  const remedy =
+    origin === 'detected' ? `${REMEDY}, and restart the service` : 'check that this directory is mounted, and that this user can reach it';
   const where = path === undefined ? '' : ` (${path})`;
   return `this user cannot see the disk of ${memberText(member)}${where}, so its free space is not guarded: ${remedy} (docs/install.md#what-the-service-can-see)`;
 }
