@@ -70,7 +70,10 @@ export function stateFile<State>(path: string, cluster: string, { storeIds, empt
       }
       const value = text.length > MAX_FILE_LENGTH ? undefined : tryParseJson(text);
       if (isRecord(value) && areOtherStores(value['storeIds'], storeIds?.() ?? []))
-        return { state: empty, problem: `${path} describes other stores. If two daemons run on this host, give each its own stateDir` };
+        return {
+          state: empty,
+          problem: `${path} describes other stores, which is expected after a store has moved. If two daemons run on this host, give each its own stateDir`,
+        };
       const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
       return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
     },

@@ -9,7 +9,11 @@ test.each([
   ['no variables gets those of the service', {}, SERVICE],
   ['a proxy keeps it, without the exceptions of the service', { HTTPS_PROXY: 'http://other.example.org' }, CA],
   ['an empty proxy connects directly', { HTTPS_PROXY: '' }, CA],
-  ['exceptions and a CA keeps them', { NO_PROXY: '*', SSL_CERT_FILE: '/own.pem' }, PROXY],
+  [
+    'exceptions and a CA keeps them, and adds those of the service',
+    { NO_PROXY: 'localhost', SSL_CERT_FILE: '/own.pem' },
+    { ...PROXY, no_proxy: 'localhost,example.org' },
+  ],
 ])('a shell with %s', (_, own, lacking) => {
   expect(lackingNetworkVariablesOf({ ...SERVICE, OTHER: 'value' }, own)).toEqual(lacking);
 });
