@@ -9,11 +9,7 @@ test.each([
   ['no variables gets those of the service', {}, SERVICE],
   ['a proxy keeps it, without the exceptions of the service', { HTTPS_PROXY: 'http://other.example.org' }, CA],
   ['an empty proxy connects directly', { HTTPS_PROXY: '' }, CA],
-  [
-    'exceptions and a CA keeps them, and adds those of the service',
-    { NO_PROXY: 'localhost', SSL_CERT_FILE: '/own.pem' },
-    { ...PROXY, no_proxy: 'localhost,example.org' },
-  ],
+  ['exceptions and a CA keeps them', { NO_PROXY: '*', SSL_CERT_FILE: '/own.pem' }, PROXY],
 ])('a shell with %s', (_, own, lacking) => {
   expect(lackingNetworkVariablesOf({ ...SERVICE, OTHER: 'value' }, own)).toEqual(lacking);
 });
@@ -23,4 +19,10 @@ test('a borrowed proxy does not reach the binaries that a command starts', () =>
   borrowNetworkVariables(PROXY, {});
   expect(networkEnvironment()).toMatchObject(PROXY);
   expect(process.env['https_proxy']).not.toBe(PROXY.https_proxy);
+});
+
+test('a borrowed proxy has the exceptions of the shell and of the service', () => {
+  onTestFinished(() => borrowNetworkVariables({}, {}));
+  borrowNetworkVariables(SERVICE, { NO_PROXY: 'localhost' });
+  expect(networkEnvironment()['no_proxy']).toBe('localhost,example.org');
 });

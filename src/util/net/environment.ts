@@ -18,6 +18,10 @@ export function networkEnvironment(): NodeJS.ProcessEnv {
 /** Lets this process connect as the service does, unless its own environment says otherwise. */
 export function borrowNetworkVariables(service: Variables, own: NodeJS.ProcessEnv): void {
   borrowed = lackingNetworkVariablesOf(service, own);
+  if (!isProxyBorrowed()) return;
+  // A host that either of them reaches directly must not go through the borrowed proxy.
+  const exceptions = [own, service].flatMap((env) => env['no_proxy'] || env['NO_PROXY'] || []);
+  if (exceptions.length > 0) borrowed = { ...borrowed, no_proxy: exceptions.join(',') };
 }
 
 export function isProxyBorrowed(): boolean {
@@ -27,12 +31,10 @@ export function isProxyBorrowed(): boolean {
 /** An empty variable counts as set, so `HTTPS_PROXY=` connects directly. The exceptions of one proxy do not apply to another. */
 export function lackingNetworkVariablesOf(service: Variables, own: NodeJS.ProcessEnv): Variables {
   const hasOwnProxy = PROXY_URL_VARIABLES.some((name) => own[name] !== undefined);
-  const lackingCaNames = CA_VARIABLES.filter((name) => own[name] === undefined);
-  if (hasOwnProxy) return pickVariables(service, lackingCaNames);
-  const lacking = pickVariables(service, [...lackingCaNames, ...PROXY_URL_VARIABLES]);
-  // A host that either of them reaches directly must not go through the borrowed proxy.
-  const exceptions = [own, service].flatMap((env) => env['no_proxy'] || env['NO_PROXY'] || []);
-  return exceptions.length === 0 ? lacking : { ...lacking, no_proxy: exceptions.join(',') };
+  const hasOwnExceptions = (own['NO_PROXY'] ?? own['no_proxy']) !== undefined;
+  const names = CA_VARIABLES.filter((name) => own[name] === undefined);
+  if (!hasOwnProxy) names.push(...(hasOwnExceptions ? PROXY_URL_VARIABLES : PROXY_VARIABLES));
+  return pickVariables(service, names);
 }
 
 /** Omits empty variables. */
