@@ -47,7 +47,7 @@ describe('a job in a child process', () => {
     expect(value).toMatchObject({ argv: [] });
   });
 
-  test('gets an allow-listed environment, with credentials over IPC instead of in /proc, and without the systemd variables', async () => {
+  test('gets an allow-listed environment, with credentials over IPC instead of in /proc, and without the notification socket and the watchdog of systemd', async () => {
     const environment = {
       PATH: process.env['PATH'],
       LANG: 'C',
@@ -65,7 +65,7 @@ describe('a job in a child process', () => {
       Object.keys(seen)
         .filter((name) => name !== 'NODE_CHANNEL_FD' && name !== 'NODE_CHANNEL_SERIALIZATION_MODE')
         .sort(),
-    ).toEqual(['AWS_SECRET_ACCESS_KEY', 'HTTPS_PROXY', 'LANG', 'PATH']);
+    ).toEqual(['AWS_SECRET_ACCESS_KEY', 'CREDENTIALS_DIRECTORY', 'HTTPS_PROXY', 'LANG', 'PATH']);
   });
 
   test('receives the complete configuration', async () => {

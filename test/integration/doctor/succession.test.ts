@@ -140,12 +140,13 @@ test.concurrent('old members that return are told to join, on both sides, and th
   const mixed = loadConfig({ flags: { endpoints, to: [store], stateDir: join(directory, 'state') }, env: {} }).config;
   const failing = (which: number, calls = 0) =>
     withStores(mixed, mixed.clusters['default']!.backup.stores, silentLogger, (stores) =>
-      backUpEachCluster(
-        { cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' },
-        stores,
-        { ...context, config: mixed, progress: () => {} },
-        () => (++calls === which ? Promise.reject(new Error(`failure ${which}`)) : Promise.resolve()),
-      ),
+      backUpEachCluster({ cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' }, stores, {
+        ...context,
+        config: mixed,
+        progress({ message }) {
+          if (message === 'preparing the snapshot' && ++calls === which) throw new Error(`failure ${which}`);
+        },
+      }),
     );
   const { result } = await failing(1);
   expect(result.warnings.at(-1)?.message).toContain('failed: failure 1');
