@@ -63,7 +63,7 @@ Respond to a *critical* alert immediately, and to a *warning* on the same day. T
 export function alertsMarkdown(): string {
   const sections = ALERT_GROUPS.map(({ title, alerts }) => {
     const [explained, others] = [alerts.filter(hasRunbookEntry), alerts.filter((alert) => !hasRunbookEntry(alert))];
-    return `## ${title}\n\n${explained.map(runbookEntryOf).join('\n')}${others.length === 0 ? '' : `\n${table(others)}`}`;
+    return `## ${title}\n\n${explained.map(runbookEntryOf).join('\n')}${others.length === 0 ? '' : `\n${otherFindings(others)}`}`;
   });
   return `${PAGE_HEADER}\n${sections.join('\n')}`;
 }
@@ -83,11 +83,20 @@ function findingLink(code: FindingCode): string {
   return `[${code}](findings.md#${code})`;
 }
 
-function table(alerts: readonly Alert[]): string {
-  const rows = alerts.flatMap((alert) =>
-    'finding' in alert ? `| \`${alert.name}\` | ${alert.severity} | ${findingLink(alert.finding)} |\n` : [],
-  );
-  return `### Other findings\n\nThese alerts fire while the daemon reports the finding.\n\n| alert | severity | problem and remedy |\n|---|---|---|\n${rows.join('')}`;
+function otherFindings(alerts: readonly Alert[]): string {
+  const list = (severity: Alert['severity']): string =>
+    alerts
+      .filter((alert) => alert.severity === severity)
+      .flatMap((alert) => ('finding' in alert ? `* [\`${alert.name}\`](findings.md#${alert.finding})\n` : []))
+      .join('');
+  return [
+    '### Other findings\n',
+    'These alerts fire while the daemon reports the finding of the same name. Each links to its problem and remedy.\n',
+    'The *critical* alerts:\n',
+    list('critical'),
+    'The *warning* alerts:\n',
+    list('warning'),
+  ].join('\n');
 }
 
 /** An alert on a finding uses that finding's text. */
