@@ -22,13 +22,13 @@ const MINIMAL = {
   },
 };
 
-/** The heading of each table, and the path below which its options belong. */
+/** The heading of each table, and the path below which its options belong. Stores share some tables. */
 const TABLES = [
   [/^## (Top level|`config`)$/, ''],
   [/clusters\.NAME`$/, 'clusters.main.'],
-  [/`type: local`$/, 'stores.local.'],
-  [/`type: s3`$/, 'stores.s3.'],
-  [/`type: azure`$/, 'stores.azure.'],
+  [/`type: local`|of any type$/, 'stores.local.'],
+  [/`type: s3`|of any type$/, 'stores.s3.'],
+  [/`type: azure`|of any type$/, 'stores.azure.'],
 ] as const;
 
 function load(text: string, { flags = {}, env = {} }: { flags?: object; env?: Record<string, string> } = {}): LoadedConfig {
@@ -46,15 +46,14 @@ function plainDefaultsOf(page: string): Map<string, string> {
   const defaults = new Map<string, string>();
   for (const section of page.split(/^(?=## )/m)) {
     const [heading = '', ...lines] = section.split('\n');
-    const prefix = TABLES.find(([pattern]) => pattern.test(heading))?.[1];
-    if (prefix === undefined) continue;
+    const prefixes = TABLES.flatMap(([pattern, prefix]) => (pattern.test(heading) ? prefix : []));
     const [header = [], ...rows] = lines.filter((line) => line.startsWith('| ')).map((line) => line.slice(2).split(' | '));
     // The `watched` options are errors without `watch: true`.
     for (const cells of rows.filter(([name]) => !name!.startsWith('`watched.'))) {
       const value = /^`([^`]+)`$/.exec(cells[header.indexOf('default')] ?? '')?.[1];
       // A default such as `backup.stores` or `AWS_PROFILE` names its source.
       if (value === undefined || optionPaths.has(value) || /^[A-Z]+_[A-Z_]+$/.test(value)) continue;
-      defaults.set(prefix + cells[0]!.replaceAll('`', ''), value);
+      for (const prefix of prefixes) defaults.set(prefix + cells[0]!.replaceAll('`', ''), value);
     }
   }
   return defaults;

@@ -27,6 +27,11 @@ test.each([
   ['docs/cli.md', '`--cacert <path>`', '`--ca <path>`', 'command status: --cacert'],
   ['docs/cli.md', '[retention](#retention)', '', 'command prune: --keep-last'],
   ['docs/cli.md', '`-y, --yes`', '`--yes`', 'command prune: -y'],
+  ['docs/cli.md', '`--drill-folder`', '`--drill-dir`', 'command drill: --drill-folder'],
+  ['docs/errors.md', '\n| 130 |', '\n| 131 |', 'every command: exit code 130'],
+  ['docs/configuration.md', '`--gs-retries`, ', '', 'option stores.NAME type: gs: retries as --gs-retries'],
+  ['docs/configuration.md', '| `appendOnly` |', '| `keep` |', 'option stores.NAME type: local: appendOnly'],
+  ['docs/configuration.md', '`retention.keepLast`, ', '', 'option stores.NAME: retention.keepLast'],
   ['docs/configuration.md', '| `--proof-window` |', '| |', 'option clusters.NAME: proof.window as --proof-window'],
   [
     'docs/metrics.md',

@@ -11,6 +11,7 @@ export function listPromises(read: (path: string) => string): string[] {
   return [
     ...new Set([
       ...commandLine(read('docs/cli.md')),
+      ...exitCodesIn(read('docs/errors.md')).map((exit) => `every command: ${exit}`),
       ...options(read('docs/configuration.md')),
       ...rowsOf(read('docs/errors.md')).flatMap(([code, exit = '']) =>
         /^\d+$/.test(exit) ? `error ${codeIn(code)[0]} exits with ${exit}` : [],
@@ -34,14 +35,19 @@ function commandLine(page: string): string[] {
   return sections.flatMap(([command, text]) => {
     const name = command === '' ? 'every command' : `command ${command}`;
     const flags = [...optionsIn(text), ...linkedOptions(text, groups)].flat();
-    const exits = Array.from(text.matchAll(/^\| (\d+) \|/gm), ([, code]) => `exit code ${code}`);
-    return [name, ...[...flags, ...exits].map((each) => `${name}: ${each}`)];
+    return [name, ...[...flags, ...exitCodesIn(text)].map((each) => `${name}: ${each}`)];
   });
 }
 
-/** Returns the flags of each option in a table, such as `['-y', '--yes']`. */
+function exitCodesIn(text: string): string[] {
+  return Array.from(text.matchAll(/^\| (\d+) \|/gm), ([, code]) => `exit code ${code}`);
+}
+
+/** Returns the flags of each option that a text describes in a table or leaves to configuration.md, such as `['-y', '--yes']`. */
 function optionsIn(text: string): string[][] {
-  return rowsOf(text, /^\| `-/).map(([cell = '']) => cell.match(/(?<=[` ])--?[a-zA-Z][\w-]*/g) ?? []);
+  const described = rowsOf(text, /^\| `-/).map(([cell = '']) => cell.match(/(?<=[` ])--?[a-zA-Z][\w-]*/g) ?? []);
+  const [linked] = /^Configuration flags: .*/m.exec(text) ?? [];
+  return [...described, ...codeIn(linked).map((flag) => [flag])];
 }
 
 /**
@@ -58,13 +64,27 @@ function linkedOptions(section: string, groups: ReadonlyMap<string, string>): st
 }
 
 function options(page: string): string[] {
-  return sectionsOf(page).flatMap(([heading, text]) => {
-    if (!text.includes('| option | value |')) return [];
-    const scope = codeIn(heading).join(' ') || 'top level';
-    return rowsOf(text).flatMap(([option, values, , flags]) => {
-      const name = `option ${scope}: ${codeIn(option)[0]}`;
-      return [name, ...codeIn(values).map((value) => `${name} = ${value}`), ...codeIn(flags).map((flag) => `${name} as ${flag}`)];
-    });
+  const [overrides] = /^A store can override .*/m.exec(page) ?? [];
+  const tables = sectionsOf(page).filter(([, text]) => text.includes('| option | value |'));
+  const allStoreTypes = tables.flatMap(([heading]) => storeTypesIn(heading));
+  const listed = tables.flatMap(([heading, text]) => {
+    const types = heading.endsWith('of any type') ? allStoreTypes : storeTypesIn(heading);
+    if (types.length === 0) return optionTable(text, codeIn(heading)[0] ?? 'top level');
+    return types.flatMap((type) => optionTable(text, `stores.NAME type: ${type}`, `--${type}-`));
+  });
+  return [...listed, ...codeIn(overrides).map((path) => `option stores.NAME: ${path}`)];
+}
+
+function storeTypesIn(heading: string): string[] {
+  return Array.from(heading.matchAll(/`type: (\w+)`/g), ([, type]) => type!);
+}
+
+/** @param flagPrefix selects the flag of one store type in a row that several types share */
+function optionTable(text: string, scope: string, flagPrefix = ''): string[] {
+  return rowsOf(text).flatMap(([option, values, , flags]) => {
+    const name = `option ${scope}: ${codeIn(option)[0]}`;
+    const ownFlags = codeIn(flags).filter((flag) => flag.startsWith(flagPrefix));
+    return [name, ...codeIn(values).map((value) => `${name} = ${value}`), ...ownFlags.map((flag) => `${name} as ${flag}`)];
   });
 }
 

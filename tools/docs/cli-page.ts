@@ -1,9 +1,13 @@
-/** Writes docs/cli.md. An option that several commands describe in the same words is printed once, and they link to it. */
+/**
+ * Writes docs/cli.md. An option that several commands describe in the same words is printed once, and they link to it.
+ * A flag that docs/configuration.md describes links there.
+ */
 import type { CommandDefinition, CommandEntry } from '../../src/cli/command.ts';
 import { COMMAND_GROUPS } from '../../src/cli/commands.ts';
 import { ETCD_FLAGS, RECEIVER_FLAGS, RETENTION_FLAGS } from '../../src/cli/flags.ts';
 import { commandFlags } from '../../src/cli/help/flags.ts';
-import { EXIT_CODES } from '../../src/cli/help/text.ts';
+import { flagOptions } from '../../src/config/options/flags.ts';
+import { OPTIONS } from '../../src/config/options/table.ts';
 
 type Command = CommandDefinition & Omit<CommandEntry, 'load'>;
 
@@ -54,6 +58,14 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Maintenance rules': ['keep-history', 'emergency-keep', 'quota-share', 'max-freeze', 'maintenance-window', 'allow-single-member'],
 };
 const OTHER_GROUP = 'Other options';
+
+/** An operator needs these in a disaster, so the page describes them although configuration.md does too. */
+const DISASTER_FLAGS = new Set<string>([...ETCD_FLAGS, 'identity-file', 'signing-trusted', 'initial-cluster']);
+
+const CONFIGURATION_SECTIONS = [
+  { scope: 'daemon', anchor: 'top-level' },
+  { scope: 'cluster', anchor: 'clustersname' },
+] as const;
 
 export function cliMarkdown(commands: readonly Command[]): string {
   const allOptions = shownOptionsOf(commands.find(({ name }) => name === 'config')!);
@@ -146,9 +158,8 @@ function introduction(common: readonly ShownOption[]): string[] {
       ...commands.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
       '',
     ]),
-    'These exit codes apply to all commands. Codes with a special meaning are listed under each command; [errors.md](errors.md) lists all error codes.',
+    '[errors.md](errors.md) lists the exit codes of all commands. Codes with a special meaning are listed under each command.',
     '',
-    ...exitCodeTable(EXIT_CODES),
   ];
 }
 
@@ -178,8 +189,26 @@ function linksTo({ title, options }: OptionGroup, commandOptions: readonly Shown
 }
 
 function optionTable(options: readonly ShownOption[]): string[] {
-  const rows = options.map(({ flags, description }) => `| \`${flags}\` | ${description.replaceAll('|', '\\|')} |`);
-  return rows.length === 0 ? [] : ['| option | |', '|---|---|', ...rows, ''];
+  const described = options.filter((option) => configurationLink(option) === undefined);
+  const rows = described.map(({ flags, description }) => `| \`${flags}\` | ${description.replaceAll('|', '\\|')} |`);
+  const links = options.flatMap((option) => configurationLink(option) ?? []);
+  return [
+    ...(rows.length === 0 ? [] : ['| option | |', '|---|---|', ...rows, '']),
+    ...(links.length === 0 ? [] : [`Configuration flags: ${links.join(', ')}.`, '']),
+  ];
+}
+
+/** Returns a link if the help of a flag only repeats its row in configuration.md. */
+function configurationLink({ name, flags, description }: ShownOption): string | undefined {
+  if (DISASTER_FLAGS.has(name)) return undefined;
+  for (const { scope, anchor } of CONFIGURATION_SECTIONS) {
+    const flag = flagOptions(scope).find((each) => each.flags === flags && each.describe() === description);
+    if (flag === undefined) continue;
+    // The help of a secret's file is derived from the row of the secret.
+    const option = OPTIONS[scope].find((each) => each.flag === flag.name || `${each.flag}-file` === flag.name);
+    if (option?.help === undefined) return `[\`--${name}\`](configuration.md#${anchor})`;
+  }
+  return undefined;
 }
 
 function exitCodeTable(codes: Readonly<Record<number, string>>): string[] {

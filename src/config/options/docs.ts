@@ -2,9 +2,15 @@
 import { placeholder } from './flags.ts';
 import { describeDefault, envName, flagName, type Option } from './option.ts';
 import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
-import { STORE_TYPES } from './store.ts';
+import { OBJECT_STORE_TYPES, STORE_TYPES, type StoreType } from './store.ts';
 import { OPTIONS } from './table.ts';
 import { WATCHED, WATCHED_OPTIONS } from './watched.ts';
+
+interface Row {
+  readonly option: Option;
+  /** An option that several store types share has a flag for each. */
+  readonly flags: readonly string[];
+}
 
 const INTRODUCTION = `# Configuration
 
@@ -98,20 +104,55 @@ etcd-warden re-reads a secret for each use, also in running jobs, so you can rot
 export function docsMarkdown(): string {
   return [
     INTRODUCTION,
-    section(
-      'Top level',
-      OPTIONS.daemon.filter(({ path }) => !path.startsWith(WATCHED)),
-    ),
+    section('Top level', rowsOf(OPTIONS.daemon.filter(({ path }) => !path.startsWith(WATCHED)))),
     watchedSection(),
-    section('`clusters.NAME`', OPTIONS.cluster),
-    ...STORE_TYPES.map((type) =>
-      section(
-        `\`stores.NAME\` with \`type: ${type}\``,
-        OPTIONS[type].filter((option) => !STORE_RETENTION_OPTIONS.includes(option)),
-      ),
-    ),
-    section('`stores.NAME` of any type', STORE_RETENTION_OPTIONS),
+    section('`clusters.NAME`', rowsOf(OPTIONS.cluster)),
+    ...storeSections(),
   ].join('\n');
+}
+
+/** An option of all stores, or of all object stores, is described once. */
+function storeSections(): string[] {
+  const ofAnyType = commonRows(STORE_TYPES);
+  const ofObjectStores = commonRows(OBJECT_STORE_TYPES);
+  const objectTypes = OBJECT_STORE_TYPES.map((type) => `\`type: ${type}\``).join(' or ');
+  return [
+    section('`stores.NAME` of any type', ofAnyType),
+    storeRetention(),
+    section(`\`stores.NAME\` with ${objectTypes}`, without(ofObjectStores, ofAnyType)),
+    ...STORE_TYPES.map((type) => {
+      const common = type === 'local' ? ofAnyType : ofObjectStores;
+      const note = 'These come in addition to the [options that stores share](#storesname-of-any-type).';
+      return `${section(`\`stores.NAME\` with \`type: ${type}\``, without(storeRows(type), common))}\n${note}\n`;
+    }),
+  ];
+}
+
+function storeRetention(): string {
+  const names = STORE_RETENTION_OPTIONS.map(({ path }) => `\`${path}\``);
+  return `A store can override these options of [its cluster](#clustersname), which have no flags here: ${names.join(', ')}. If it sets any keep rule, none of the cluster's keep rules apply to it.\n`;
+}
+
+function storeRows(type: StoreType): Row[] {
+  return rowsOf(OPTIONS[type].filter((option) => !STORE_RETENTION_OPTIONS.includes(option)));
+}
+
+/** Returns the rows that all of these types have, each with the flags of all types. */
+function commonRows(types: readonly StoreType[]): Row[] {
+  const tables = types.map(storeRows);
+  const [first = []] = tables;
+  return first.flatMap((row) => {
+    const matches = tables.flat().filter((other) => isSameOption(row, other));
+    return matches.length === types.length ? { ...row, flags: matches.flatMap(({ flags }) => flags) } : [];
+  });
+}
+
+function without(rows: readonly Row[], others: readonly Row[]): Row[] {
+  return rows.filter((row) => !others.some((other) => isSameOption(row, other)));
+}
+
+function isSameOption(a: Row, b: Row): boolean {
+  return rowText({ ...a, flags: [] }) === rowText({ ...b, flags: [] });
 }
 
 function watchedSection(): string {
@@ -124,15 +165,20 @@ There, both schedules are \`off\` by default, and \`backup.maxAge\` is derived f
 `;
 }
 
-function section(title: string, options: readonly Option[]): string {
-  const secrets = new Set(options.filter(({ format }) => format === 'secret').map(({ path }) => path));
-  const rows = options.filter(({ path }) => !secrets.has(path.replace(/File$/, '')) || secrets.has(path)).map(row);
-  return [`## ${title}\n`, '| option | value | default | flag | description |', '|---|---|---|---|---|', ...rows, ''].join('\n');
+function section(title: string, rows: readonly Row[]): string {
+  const header = ['| option | value | default | flag | description |', '|---|---|---|---|---|'];
+  return [`## ${title}\n`, ...header, ...rows.map(rowText), ''].join('\n');
 }
 
-function row(option: Option): string {
+function rowsOf(options: readonly Option[]): Row[] {
+  const secrets = new Set(options.filter(({ format }) => format === 'secret').map(({ path }) => path));
+  const listed = options.filter(({ path }) => !secrets.has(path.replace(/File$/, '')) || secrets.has(path));
+  return listed.map((option) => ({ option, flags: [flagText(option)].filter((text) => text !== '') }));
+}
+
+function rowText({ option, flags }: Row): string {
   const example = option.example === undefined ? '' : ` Example: \`${option.example}\``;
-  return `| \`${option.path}\` | ${valueText(option)} | ${describeDefault(option)} | ${flagText(option)} | ${option.doc}${example} |`;
+  return `| \`${option.path}\` | ${valueText(option)} | ${describeDefault(option)} | ${flags.join(', ')} | ${option.doc}${example} |`;
 }
 
 function valueText(option: Option): string {
