@@ -6,8 +6,11 @@ import { orAbort } from '../../util/waiting.ts';
 import type { Diagnosis } from '../faults.ts';
 
 const INITIAL_LIMIT = 8;
-/** After a slower read, more concurrency would only lengthen the queues of a thin link. */
-const QUICK_READ_MS = 2_000;
+/**
+ * A read that takes this much longer than the fastest one has waited in a queue, which more concurrency would only
+ * lengthen. The factor allows for the round trips that open a TLS connection.
+ */
+const QUEUED_READ = { factor: 4, extraMs: 100, maxMs: 2_000 };
 /** Otherwise a store that allows one read at a time would reject every second attempt. */
 const MIN_READS_PER_RAISE = 16;
 /** This is enough to halve the highest limit down to one. */
@@ -21,6 +24,7 @@ export class ReadLimiter {
   #limit: number;
   #active = 0;
   #reductions = 0;
+  #fastestMs = Infinity;
   /** The bytes that all reads have received. */
   receivedBytes = 0;
 
@@ -67,8 +71,12 @@ export class ReadLimiter {
     this.#admitWaiting();
   }
 
-  /** The limit doubles with each round trip until the first congestion, and then grows by at most one. */
-  raise(): void {
+  /** While reads are quick, the limit doubles with each round trip. After the first congestion, it grows by at most one. */
+  recordSuccess(tookMs: number): void {
+    this.#fastestMs = Math.min(this.#fastestMs, tookMs);
+    const { factor, extraMs, maxMs } = QUEUED_READ;
+    const wasQueued = tookMs >= Math.min(factor * this.#fastestMs + extraMs, maxMs);
+    if (wasQueued) return;
     const step = this.#reductions === 0 ? 1 : 1 / Math.max(this.#limit, MIN_READS_PER_RAISE);
     this.#limit = Math.min(this.#limit + step, this.#maxLimit);
   }
@@ -123,8 +131,7 @@ export class ReadSlot {
 
   /** Releases the slot after a successful attempt. */
   succeed(): void {
-    const isQuick = this.#held !== undefined && performance.now() - this.#held.timeMs < QUICK_READ_MS;
-    if (isQuick) this.#limiter.raise();
+    if (this.#held !== undefined) this.#limiter.recordSuccess(performance.now() - this.#held.timeMs);
     this.release();
   }
 
