@@ -8,6 +8,7 @@ import { GENERATION_ONE } from '../../test/support/backups/manifests.ts';
 import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { twoStores } from '../../test/support/backups/two-stores.ts';
 import type { MemoryStore } from '../../test/support/stores/memory-store.ts';
+import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { copySegments } from '../backup/transfer/copy-segments.ts';
 import { readChangesAndBases } from '../changes/cluster-changes.ts';
 import { type UploadOptions, Uploads } from '../changes/recorder/uploads.ts';
@@ -17,7 +18,7 @@ import { promisedWindow } from '../changes/store-bases.ts';
 import { WardenError } from '../errors.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { withHiddenObjects } from '../store/hidden-objects.ts';
-import type { Versions } from '../store/types.ts';
+import type { Store, Versions } from '../store/types.ts';
 import { verifyChangeLog } from './verify-change-log.ts';
 import { verifySegment } from './verify-segment.ts';
 
@@ -50,7 +51,7 @@ async function recorded(options: Partial<UploadOptions> = {}) {
     intactBody: disk.objects.get(segments[1]!.key)!.body,
     verify: async (includesKnownDamage = true) =>
       verifyChangeLog(stores, await setup.read(), { level: 'proved', identities: undefined, verified: [], includesKnownDamage }, context),
-    copyTo: async (to: MemoryStore) => copySegments({ ...(await list()), sources: stores, to }, context),
+    copyTo: async (to: MemoryStore, sources: readonly Store[] = stores) => copySegments({ ...(await list()), sources, to }, context),
     async lastRevision() {
       const { catalog, changes } = await list();
       return promisedWindow(catalog, changes!, state.nowMs)?.last.revision;
@@ -213,6 +214,24 @@ describe('copying segments', () => {
     it.disk.objects.delete(it.middle.key);
     cut(it.bucket, it.middle);
     expect(await it.copyTo(it.disk)).toMatchObject({ outcome: 'failed', segments: 0 });
+    expect(await it.lastRevision()).toBe(101n);
+  });
+
+  test('reads the segments of a bucket once, and in one round trip', async () => {
+    const it = await recorded();
+    for (const { key } of it.segments) it.disk.objects.delete(key);
+    it.state.nowMs += 60_000;
+    const trips = new RoundTrips();
+    expect(await it.copyTo(it.disk, [trips.through(it.bucket)])).toMatchObject({ outcome: 'copied', segments: 3 });
+    expect(trips).toMatchObject({ requests: 3, consecutive: 1 });
+    expect(it.disk.objects.get(it.middle.key)!.body).toEqual(it.intactBody);
+  });
+
+  test('does not copy a damaged segment that it has read ahead', async () => {
+    const it = await recorded();
+    for (const { key } of it.segments.slice(0, 2)) it.disk.objects.delete(key);
+    cut(it.bucket, it.middle);
+    expect(await it.copyTo(it.disk, [new RoundTrips().through(it.bucket)])).toMatchObject({ outcome: 'failed', segments: 1 });
     expect(await it.lastRevision()).toBe(101n);
   });
 

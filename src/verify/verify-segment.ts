@@ -2,6 +2,7 @@
 import { checkWithoutKey } from '../archive/self-checking.ts';
 import type { Trust } from '../catalog/types.ts';
 import { damaged, entryAt, revisionLengthAt } from '../changes/segments/frames.ts';
+import type { SegmentCopy } from '../changes/segments/prefetch.ts';
 import { readCopyBlocks } from '../changes/segments/read-segments.ts';
 import { damageMarkKey, type Segment } from '../changes/segments/segments.ts';
 import { readSignedDigest } from '../changes/segments/signature.ts';
@@ -44,7 +45,8 @@ export async function verifySegment(segment: Segment, store: Store, keys: Segmen
   return verdict;
 }
 
-async function readVerdict(segment: Segment, store: Store, keys: SegmentKeys, signal: AbortSignal): Promise<SegmentVerdict> {
+/** Reads a copy once, and changes no mark. */
+export async function readVerdict(segment: Segment, store: SegmentCopy, keys: SegmentKeys, signal: AbortSignal): Promise<SegmentVerdict> {
   const { identities, trust } = keys;
   try {
     if (segment.encrypted && identities === undefined) {

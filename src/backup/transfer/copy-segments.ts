@@ -5,13 +5,13 @@ import { createSpool, type Spool } from '../../archive/spool.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
+import { prefetchSegments, type SegmentCopy, type SegmentWithCopies } from '../../changes/segments/prefetch.ts';
 import { damageMarkKey, type Segment, segmentKey } from '../../changes/segments/segments.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
-import { verifySegment } from '../../verify/verify-segment.ts';
+import { hasIntactBytes, readVerdict, verifySegment } from '../../verify/verify-segment.ts';
 import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
 
 export interface SegmentCopyRequest {
@@ -38,19 +38,19 @@ export interface SegmentCopyLine {
  * @throws only when the signal aborts
  */
 export async function copySegments(request: SegmentCopyRequest, context: JobContext): Promise<SegmentCopyLine | undefined> {
-  const { catalog, changes, to, endMs = Infinity } = request;
+  const { catalog, changes, sources, to, endMs = Infinity } = request;
   const pending = pendingSegmentsFor(catalog, changes, to.name, context.now().getTime());
   if (pending.length === 0) return undefined;
   const totalBytes = pending.reduce((sum, segment) => sum + segment.bytes, 0);
   let segments = 0;
   let bytes = 0;
   let error: ErrorDetails | undefined;
-  for (const segment of pending.toReversed()) {
+  for await (const fetched of prefetchSegments(pending.toReversed(), { stores: sources, signal: context.signal })) {
     context.progress({ step: 'copy', message: `copying the change log to ${to.name}`, bytes, totalBytes });
     try {
-      await copySegment(segment, request, context);
+      await copySegment(fetched, request, context);
       segments += 1;
-      bytes += segment.bytes;
+      bytes += fetched.segment.bytes;
     } catch (thrown) {
       context.signal.throwIfAborted();
       error = errorDetails(thrown);
@@ -63,10 +63,11 @@ export async function copySegments(request: SegmentCopyRequest, context: JobCont
   return { to: to.name, outcome: error === undefined ? 'copied' : 'failed', segments, bytes, ...(error && { error }) };
 }
 
-async function copySegment(segment: StoredSegment, request: SegmentCopyRequest, context: JobContext): Promise<void> {
+async function copySegment(fetched: SegmentWithCopies, request: SegmentCopyRequest, context: JobContext): Promise<void> {
+  const { segment } = fetched;
   const { sources, to } = request;
   const { signal, config } = context;
-  const from = await findIntactSource(segment, sources, context);
+  const from = await findIntactSource(fetched, sources, context);
   await to.requireModifiable?.(signal);
   await to.check(segment.bytes, { signal });
   const directory = await prepareSpoolDirectory([to], config.stateDir);
@@ -83,7 +84,15 @@ async function copySegment(segment: StoredSegment, request: SegmentCopyRequest, 
 }
 
 /** Verifies the source first, so that damage does not spread. */
-async function findIntactSource(segment: StoredSegment, sources: readonly Store[], context: JobContext): Promise<Store> {
+async function findIntactSource(
+  { segment, inMemory }: SegmentWithCopies,
+  sources: readonly Store[],
+  context: JobContext,
+): Promise<SegmentCopy> {
+  if (inMemory !== undefined) {
+    const verdict = await readVerdict(segment, inMemory, {}, context.signal);
+    if (hasIntactBytes(verdict)) return inMemory;
+  }
   let failure = new WardenError('object-missing', `no other store has ${segment.key} anymore`);
   for (const store of sources.filter(({ name }) => segment.stores.includes(name))) {
     const verdict = await verifySegment(segment, store, {}, context);

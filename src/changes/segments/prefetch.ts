@@ -12,6 +12,8 @@ export interface SegmentWithCopies {
   readonly segment: StoredSegment;
   /** In the order of the stores. */
   readonly copies: readonly SegmentCopy[];
+  /** The first of them, if its bytes are in memory. */
+  readonly inMemory?: SegmentCopy | undefined;
 }
 
 /** Yields the segments in order. Only first copies are fetched, and a failure is thrown only when that copy is read. */
@@ -26,7 +28,8 @@ export function prefetchSegments(
     const [first, ...others] = copies;
     if (first === undefined || first.kind === 'local' || segment.bytes > maxBytes) return { segment, copies };
     const fetched = await first.get(segment.key, { signal: reading, maxLength: maxBytes }).catch(asError);
-    return { segment, copies: [standInFor(first, fetched), ...others] };
+    const standIn = standInFor(first, fetched);
+    return { segment, copies: [standIn, ...others], inMemory: fetched instanceof Error ? undefined : standIn };
   }
   return readAhead(segments, prefetch, { signal, bytesOf: ({ bytes }) => bytes });
 }

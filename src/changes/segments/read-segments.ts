@@ -37,7 +37,7 @@ export function readSegmentBlocks(segments: readonly StoredSegment[], options: R
 
 /** Like {@link readSegmentBlocks}, for one copy and without its signature. @throws the errors of the store and of decoding */
 export function readCopyBlocks(
-  store: Store,
+  store: SegmentCopy,
   { key }: Pick<StoredSegment, 'key'>,
   options: Pick<ReadSegmentOptions, 'identities' | 'signal'>,
 ): AsyncGenerator<Buffer> {
