@@ -26,16 +26,23 @@ export function objectAccess(store: Store, key: string, size: number, signal: Ab
 function scanningReader(inner: RandomAccess): RandomAccess['read'] {
   let scan = { start: 0, end: 0, reads: 0 };
   let ahead: Extent | undefined;
+  let inFlight = 0;
+  const fetch: RandomAccess['read'] = (...range) => {
+    inFlight += 1;
+    return inner.read(...range).finally(() => (inFlight -= 1));
+  };
   return async (offset, length, signal) => {
     const end = offset + length;
     // Encrypted reads overlap by a chunk.
-    const continuesScan = offset >= scan.start && offset <= scan.end && end > scan.end;
+    const isAdjacent = offset >= scan.start && offset <= scan.end && end > scan.end;
+    // A caller with concurrent reads already reads ahead.
+    const continuesScan = isAdjacent && inFlight === 0;
     scan = continuesScan ? { start: scan.start, end, reads: scan.reads + 1 } : { start: offset, end, reads: 1 };
     const known = ahead && copyFrom(ahead, offset, length);
     if (known !== undefined) return known;
-    if (scan.reads <= READS_BEFORE_SCAN) return inner.read(offset, length, signal);
+    if (scan.reads <= READS_BEFORE_SCAN) return fetch(offset, length, signal);
     const extraBytes = Math.min(end - scan.start, MAX_SCAN_AHEAD_BYTES, inner.size - end);
-    const bytes = await inner.read(offset, length + extraBytes, signal);
+    const bytes = await fetch(offset, length + extraBytes, signal);
     ahead = { offset, bytes };
     return Buffer.from(bytes.subarray(0, length));
   };

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { constants, zstdCompressSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { seeded } from '../../test/support/random.ts';
@@ -105,6 +105,24 @@ describe('reading archives', () => {
     const open = await openObject(trips.through(store), 'c.db', { signal });
     for (let block = 0; block < 100; block += 1) await open.read(block * 50_000, 50_000);
     expect(trips.consecutive).toBeLessThanOrEqual(10);
+  });
+
+  test('concurrent reads of adjacent bytes in a bucket fetch nothing twice', async () => {
+    const bucket = new RoundTrips().through(store);
+    const get = vi.spyOn(bucket, 'get');
+    const open = await openObject(bucket, 'c.db', { signal });
+    get.mockClear();
+    await Promise.all(Array.from({ length: 20 }, (_, block) => open.read(block * 50_000, 50_000)));
+    expect(get.mock.calls.map(([, { range }]) => range?.length)).toEqual(Array.from({ length: 20 }, () => 50_000));
+  });
+
+  test.each(['a.db.zst', 'b.db.zst.age'])('the first and the last frame of %s can arrive with its seek table', async (key) => {
+    const trips = new RoundTrips();
+    const { length } = store.objects.get(key)!.body;
+    const open = await openObject(trips.through(store), key, { signal, identities, endBytes: FRAME_LENGTH }, length);
+    expect(await open.read(0, 16)).toEqual(plain.subarray(0, 16));
+    expect(await open.read(LENGTH - 16, 16)).toEqual(plain.subarray(-16));
+    expect(trips.consecutive).toBe(1);
   });
 
   test('a short read sends one request, and a nearby read sends none', async () => {

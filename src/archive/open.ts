@@ -20,6 +20,11 @@ export interface OpenOptions {
   readonly identities?: readonly string[] | undefined;
 }
 
+export interface OpenObjectOptions extends OpenOptions {
+  /** The first round trip to an object store also fetches this many bytes of frames at each end. */
+  readonly endBytes?: number | undefined;
+}
+
 /** Provides the plain bytes: the file that `etcdctl snapshot save` writes. */
 export interface OpenArchive extends RandomAccess {
   readonly encrypted: boolean;
@@ -52,11 +57,11 @@ export async function openPath(path: string, options: OpenOptions): Promise<Open
  * @param listedSize the size that a listing has just shown, which saves a round trip
  * @throws WardenError `object-missing`, `key-missing`, `not-seekable`, `verification-failed`
  */
-export async function openObject(store: Store, key: string, options: OpenOptions, listedSize?: number): Promise<OpenArchive> {
+export async function openObject(store: Store, key: string, options: OpenObjectOptions, listedSize?: number): Promise<OpenArchive> {
   const { signal } = options;
   const isSizeReused = listedSize !== undefined && store.kind !== 'local';
   const size = isSizeReused ? listedSize : await readSize(store, key, signal);
-  const object = await openObjectAccess(store, key, size, signal);
+  const object = await openObjectAccess(store, key, size, options);
   return { ...(await openLayers(object, key, options)), close: () => Promise.resolve() };
 }
 
@@ -85,11 +90,16 @@ async function readSize(store: Store, key: string, signal: AbortSignal): Promise
   return info.size;
 }
 
-async function openObjectAccess(store: Store, key: string, size: number, signal: AbortSignal): Promise<RandomAccess> {
+async function openObjectAccess(
+  store: Store,
+  key: string,
+  size: number,
+  { signal, endBytes = 0 }: OpenObjectOptions,
+): Promise<RandomAccess> {
   const object = objectAccess(store, key, size, signal);
   if (store.kind === 'local') return object;
   // Encrypted bytes are read in whole chunks.
-  const margin = key.endsWith('.age') ? SEALED_LENGTH : 0;
+  const margin = endBytes + (key.endsWith('.age') ? SEALED_LENGTH : 0);
   return prefetchEnds(object, { head: HEADER_READ_LENGTH + margin, tail: TAIL_READ_LENGTH + margin });
 }
 

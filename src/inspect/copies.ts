@@ -1,5 +1,5 @@
 /** Reads a backup from its best copy, and fails over to the next copy on an error. */
-import { openObject, type OpenArchive } from '../archive/open.ts';
+import { openObject, type OpenArchive, type OpenObjectOptions } from '../archive/open.ts';
 import type { Backup, Copy } from '../catalog/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/object-keys.ts';
@@ -8,7 +8,7 @@ import type { Store } from '../store/types.ts';
 import { verifyHint } from '../catalog/verify-hint.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
-type CopyOptions = Pick<OpenSnapshotOptions, 'stores' | 'identities' | 'signal' | 'store' | 'note'>;
+type CopyOptions = Pick<OpenSnapshotOptions, 'stores' | 'identities' | 'signal' | 'store' | 'note'> & Pick<OpenObjectOptions, 'endBytes'>;
 
 interface OpenedCopy {
   readonly store: Store;
@@ -68,6 +68,7 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
       size,
       encrypted,
       compressed,
+      isRemote: first.store.kind !== 'local',
       async read(offset, length, signal) {
         for (let copy = current; ;) {
           try {

@@ -4,20 +4,15 @@
  */
 import type { KeyDirectory, KeyRange } from './types.ts';
 import { liveAt } from './revisions.ts';
+import { type UnreadValue, unreadValueOf } from './values.ts';
 
-export interface SideKey {
+export interface SideKey extends UnreadValue {
   readonly key: Buffer;
   readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly version: bigint;
   /** 0n means no lease. */
   readonly lease: bigint;
-  /** Undefined if the size is unknown without reading the value. */
-  readonly valueBytes: number | undefined;
-  /** The offset of the value in the file. Reading many values is fastest in this order. */
-  readonly at?: number | undefined;
-  /** The buffer is valid until the next read of the same side. */
-  value(signal: AbortSignal): Promise<Buffer>;
 }
 
 export interface DiffSide<Key extends SideKey = SideKey> {
@@ -64,17 +59,8 @@ export function snapshotSide(directory: KeyDirectory, revision: bigint): DiffSid
       for await (const entry of directory.entries(range, signal)) {
         const live = liveAt(entry, revision);
         if (live === undefined) continue;
-        const { createRevision, main, version, lease, valueBytes } = live;
-        yield {
-          key: entry.key,
-          createRevision,
-          modRevision: main,
-          version,
-          lease,
-          valueBytes,
-          at: 'at' in live ? Number(live.at) : undefined,
-          value: (readSignal) => directory.value(entry, live, readSignal),
-        };
+        const { createRevision, main, version, lease } = live;
+        yield { key: entry.key, createRevision, modRevision: main, version, lease, ...unreadValueOf(directory, entry, live) };
       }
     },
   };

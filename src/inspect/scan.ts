@@ -56,6 +56,7 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
   }
 
   return {
+    isRemote: file.isRemote,
     expect: (range) => void (expected = range),
     async *entries(range, signal) {
       yield* (await ensureIndex(range, signal)).entries(range, signal);

@@ -66,6 +66,8 @@ export interface KeyRange {
 
 /** The keys of a snapshot, in byte order. */
 export interface KeyDirectory {
+  /** That of the snapshot's file. */
+  readonly isRemote?: boolean | undefined;
   /** Announces several queries within a range, so that a snapshot without an index is read only once. */
   expect?(range: KeyRange): void;
   entries(range: KeyRange, signal: AbortSignal): AsyncIterable<KeyEntry>;

@@ -43,10 +43,12 @@ export async function readKeyIndex(options: ReadIndexOptions): Promise<KeyDirect
 }
 
 class IndexDirectory implements KeyDirectory {
+  readonly isRemote: boolean | undefined;
   readonly #options: ReadIndexOptions;
   readonly #blocks: readonly Block[];
 
   constructor(options: ReadIndexOptions, blocks: readonly Block[]) {
+    this.isRemote = options.snapshot.isRemote;
     this.#options = options;
     this.#blocks = blocks;
   }

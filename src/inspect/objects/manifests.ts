@@ -1,5 +1,4 @@
 /** Renders stored Kubernetes objects as manifests. Only one batch of objects is in memory at a time. */
-import { collectGarbage } from '../../archive/free-memory.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
@@ -7,7 +6,8 @@ import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manife
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
 import { plural } from '../../util/plural.ts';
-import type { DiffSide, SideKey } from '../diff.ts';
+import type { DiffSide } from '../diff.ts';
+import { readValues } from '../values.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
 import { displayKey, safeLine } from '../display/text.ts';
 import type { Instructions } from './instructions.ts';
@@ -79,7 +79,7 @@ export async function* streamManifests(
   const omitted = new OmittedObjects();
   let separator = '';
   for (const { range } of ranges.toSorted((a, b) => rankOf(a.kind) - rankOf(b.kind))) {
-    for await (const { key, value } of readValues(side.keys(range, signal), signal)) {
+    for await (const [{ key }, value] of readValues(side.keys(range, signal), signal)) {
       const result = manifestAt(key, value, options);
       if (result.kind !== 'manifest') {
         omitted.add(result.kind === 'sealed' ? `encrypted by Kubernetes with ${result.sealed}` : REASONS[result.kind], displayKey(key));
@@ -136,40 +136,4 @@ class OmittedObjects {
     }
     return lines.map((line) => `${yamlComment(line)}\n`).join('');
   }
-}
-
-const BATCH_KEYS = 50_000;
-const BATCH_BYTES = 8 * 2 ** 20;
-/**
- * The number of reads between forced garbage collections. Decoded frames stay cached for a while, so they survive
- * young-generation collections.
- */
-const READS_PER_GC = 2000;
-
-/** Reads values in file order, because each random read decodes an entire frame. Yields them in key order. */
-async function* readValues(
-  keys: AsyncIterable<SideKey>,
-  signal: AbortSignal,
-): AsyncGenerator<{ readonly key: Buffer; readonly value: Buffer }, void, undefined> {
-  let batch: SideKey[] = [];
-  let bytes = 0;
-  async function* flush(): AsyncGenerator<{ readonly key: Buffer; readonly value: Buffer }, void, undefined> {
-    const values = new Map<SideKey, Buffer>();
-    let reads = 0;
-    // Values are copied because the next read may reuse the buffer.
-    for (const key of batch.toSorted((a, b) => (a.at ?? 0) - (b.at ?? 0))) {
-      values.set(key, Buffer.from(await key.value(signal)));
-      reads += 1;
-      if (reads % READS_PER_GC === 0) collectGarbage();
-    }
-    for (const key of batch) yield { key: key.key, value: values.get(key)! };
-    batch = [];
-    bytes = 0;
-  }
-  for await (const key of keys) {
-    batch.push(key);
-    bytes += key.valueBytes ?? 0;
-    if (batch.length >= (key.valueBytes === undefined ? 1 : BATCH_KEYS) || bytes >= BATCH_BYTES) yield* flush();
-  }
-  yield* flush();
 }

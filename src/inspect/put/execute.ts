@@ -7,6 +7,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { isTooLargeError } from '../../etcd/error-causes.ts';
 import { keyText, type ConditionalPut, type KeysClient } from '../../etcd/kv/keys-client.ts';
 import type { KeyDirectory } from '../types.ts';
+import { mapValues, unreadValueOf } from '../values.ts';
 import type { Change, Put } from './types.ts';
 
 /** The number of times a batch is sent if responses are lost or other clients change its keys. */
@@ -147,11 +148,12 @@ class Execution {
 
   async #readValues(batch: readonly Change[]): Promise<Puts> {
     const { directory, signal } = this.#request;
+    const unread = batch.map(({ entry, revision }) => unreadValueOf(directory, entry, revision));
+    const values = await mapValues(unread, (value) => Buffer.from(value), signal);
     const puts = new Map<Change, ConditionalPut>();
-    for (const change of batch) {
-      const { entry, revision, liveModRevision: modRevision, lease } = change;
-      const value = Buffer.from(await directory.value(entry, revision, signal));
-      puts.set(change, { key: entry.key, value, modRevision, lease });
+    for (const [index, change] of batch.entries()) {
+      const { entry, liveModRevision: modRevision, lease } = change;
+      puts.set(change, { key: entry.key, value: values[index]!, modRevision, lease });
     }
     return puts;
   }

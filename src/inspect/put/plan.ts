@@ -5,11 +5,12 @@ import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { isKubernetesKey } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
+import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
 import type { Change, PutPlan } from './types.ts';
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
-/** The number of keys whose values are in memory at a time. */
+/** The number of keys whose live values are in memory at a time. */
 const COMPARE_BATCH_SIZE = 16;
 
 export interface PlanRequest {
@@ -85,15 +86,17 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     request.onProgress?.(compared);
   }
 
-  for await (const entry of directory.entries(range, signal)) {
-    const revision = liveAt(entry, at);
-    if (revision === undefined) continue;
-    if (request.own?.(entry.key) === true) {
-      plan.own += 1;
-      continue;
+  async function* listKeys(): AsyncGenerator<UnreadValue & Omit<BackupKey, 'value'>, void> {
+    for await (const entry of directory.entries(range, signal)) {
+      const revision = liveAt(entry, at);
+      if (revision === undefined) continue;
+      if (request.own?.(entry.key) === true) plan.own += 1;
+      else yield { entry, revision, ...unreadValueOf(directory, entry, revision) };
     }
-    // The key directory reuses the buffer for the next value.
-    batch.push({ entry, revision, value: Buffer.from(await directory.value(entry, revision, signal)) });
+  }
+
+  for await (const [{ entry, revision }, value] of readValues(listKeys(), signal)) {
+    batch.push({ entry, revision, value });
     if (batch.length >= COMPARE_BATCH_SIZE) await compareBatch();
   }
   await compareBatch();

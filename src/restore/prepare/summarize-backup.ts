@@ -1,5 +1,6 @@
 /** Reads the first pages of a stored backup, which show its members, revision and alarms. */
 import { TRAILER_LENGTH } from '../../archive/snapshot-receiver.ts';
+import { FRAME_LENGTH } from '../../archive/zstd/frames.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -13,6 +14,9 @@ import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { withFallbackHint } from '../fallback-hint.ts';
 import { findIntactCopy } from '../intact-copy.ts';
 import type { BackupInputs } from './types.ts';
+
+/** Few frames are larger than the average by more than this factor. */
+const FRAME_SIZE_MARGIN = 1.25;
 
 export type FirstPages = { readonly notes: readonly string[] } & (
   | { readonly kind: 'read'; readonly summary: SnapshotSummary }
@@ -66,7 +70,7 @@ async function readSummary(
   const { signal } = context;
   const mustBeSigned = catalog?.trust !== undefined;
   const store = mustBeSigned ? await findIntactCopy(backup, { stores, store: requested }, context, note) : requested;
-  const snapshot = await openCopies(backup, { stores, identities, signal, store, note });
+  const snapshot = await openCopies(backup, { stores, identities, signal, store, note, endBytes: estimateFrameBytes(backup) });
   try {
     const database = databaseOf(snapshot.file, { databaseBytes: snapshot.file.size - TRAILER_LENGTH });
     await alsoRead?.(database);
@@ -74,4 +78,10 @@ async function readSummary(
   } finally {
     await snapshot.close();
   }
+}
+
+/** The first frame has the meta pages. In a database that has grown, the last one has the roots and the newest records. */
+function estimateFrameBytes({ manifest: { stored, plain } }: Backup): number {
+  const compression = Math.min(1, stored.bytes / plain.bytes);
+  return Math.ceil(FRAME_SIZE_MARGIN * compression * FRAME_LENGTH);
 }

@@ -4,6 +4,7 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import { type DiffCounts, differences, type DiffSide, noDifferences, type SideKey } from '../../inspect/diff.ts';
 import { afterPrefix } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
+import { mapValues } from '../../inspect/values.ts';
 import { isWanted } from '../build/database/records.ts';
 import type { Content } from '../build/types.ts';
 import type { Tally } from './tally.ts';
@@ -108,10 +109,9 @@ async function compareValues(undecided: readonly Undecided[], { tally, signal, r
 }
 
 async function readDigests(keys: readonly PreviewKey[], signal: AbortSignal): Promise<string[]> {
-  const digests: string[] = [];
-  const inOrder = keys.map((key, index) => ({ key, index })).toSorted((a, b) => (a.key.at ?? 0) - (b.key.at ?? 0));
-  for (const { key, index } of inOrder) digests[index] = key.digest ?? digestOf(await key.value(signal));
-  return digests;
+  const unread = keys.filter(({ digest }) => digest === undefined);
+  const read = (await mapValues(unread, digestOf, signal)).values();
+  return keys.map(({ digest }) => digest ?? read.next().value!);
 }
 
 /** Returns a string, because a small Buffer takes ten times as much memory. */
