@@ -6,6 +6,7 @@ import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
+import { withRecentListing } from '../store/read/recent-listing.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { CommandResult, Invocation } from './command.ts';
@@ -45,10 +46,12 @@ export interface BackupSource {
 export async function withBackups(
   invocation: Invocation,
   work: (backupSource: BackupSource) => Promise<CommandResult>,
+  { reusesListing = false }: Pick<CatalogOptions, 'reusesListing'> = {},
 ): Promise<CommandResult> {
   const { loaded, context } = invocation;
   const { from } = loaded.selected;
-  return withStores(loaded.config, from.length > 0 ? from : requiredStores(configuredStores(loaded)), context.logger, async (stores) => {
+  return withStores(loaded.config, from.length > 0 ? from : requiredStores(configuredStores(loaded)), context.logger, async (opened) => {
+    const stores = reusesListing ? opened.map(withRecentListing) : opened;
     const cluster = await resolveCluster(invocation, stores);
     return work({ stores, cluster, settings: clusterSettings(loaded, cluster) });
   });
@@ -61,26 +64,31 @@ export interface CatalogOptions {
   readonly signed?: boolean;
   /** Warn about deleted backups that a store still keeps. Defaults to `signed`. */
   readonly hidden?: boolean;
+  /** See {@link withRecentListing} for the commands that may set this. */
+  readonly reusesListing?: boolean;
 }
 
 /** Like {@link withBackups}, but also loads the catalog. */
 export async function withCatalog(
   invocation: Invocation,
   work: (backupSource: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
-  { quick = false, signed = false, hidden = signed }: CatalogOptions = {},
+  { quick = false, signed = false, hidden = signed, reusesListing = false }: CatalogOptions = {},
 ): Promise<CommandResult> {
-  return withBackups(invocation, async (backupSource) => {
+  async function loadAndWork(backupSource: BackupSource): Promise<CommandResult> {
     const { loadCatalog, SLOW_STORE_TIMEOUT_MS } = await import('../catalog/load.ts');
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
-    const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
     const { stores, cluster } = backupSource;
+    async function afterManifests(listed: Catalog): Promise<void> {
+      if (hidden && stores.some(({ versions }) => versions !== undefined))
+        await (await import('./hidden-backups.ts')).warnAboutHidden(invocation, stores, listed);
+    }
+    const options = { except, afterManifests, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
     const catalog = await loadCatalog(stores, cluster, invocation.context, options);
-    if (hidden && stores.some(({ versions }) => versions !== undefined))
-      await (await import('./hidden-backups.ts')).warnAboutHidden(invocation, stores, catalog);
     if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
-  });
+  }
+  return withBackups(invocation, loadAndWork, { reusesListing });
 }
 
 /**

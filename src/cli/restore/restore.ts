@@ -57,7 +57,7 @@ async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['p
         });
       },
       // Do not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned.
-      { quick: true, signed: true },
+      { quick: true, signed: true, reusesListing: true },
     );
   } catch (error) {
     const isListingError = !isListed && error instanceof WardenError && error.code !== 'interrupted';
