@@ -20,6 +20,8 @@ const LIMITS = {
   fromS3ToChain: { goal: 0.6, limit: 1.0 },
   fromFarS3ToChain: { goal: 0.7, limit: 1.0 },
   rssMiB: { goal: 200, limit: 240 },
+  /** A far link fills the read-ahead of 32 MiB. */
+  farRssMiB: { goal: 232, limit: 272 },
   /** The plan reads a few MiB, and so does the first request of the download, which is abandoned for ranges. */
   extraDownloadBytes: 16 * MIB,
 };
@@ -97,7 +99,7 @@ async function compareFromS3(database: Database, { store }: Inputs, work: string
   const object = readdirSync(store, { recursive: true, encoding: 'utf8' }).find((name) => name.endsWith('.db.zst'))!;
   const stored = statSync(join(store, object)).size;
   const [file, out] = [join(work, 'fetched.db'), join(work, 'out')];
-  function candidatesAt(distance: string, endpoint: string, ratio: Bound): [Candidate, ...Candidate[]] {
+  function candidatesAt(distance: string, endpoint: string, ratio: Bound, rssMiB: Bound): [Candidate, ...Candidate[]] {
     const baseline = `${distance}: aws s3 cp, zstd -d, etcdutl`;
     const common = { baseline, outputs: [out, file] };
     const chain = async (): Promise<Run> =>
@@ -110,13 +112,13 @@ async function compareFromS3(database: Database, { store }: Inputs, work: string
       ...common,
       name: `${distance}: restore`,
       run: () => restore('s3://bench/ours', join(out, 'ours'), s3Flags({ ...gateway, endpoint }), awsEnvironment(gateway)),
-      limits: { ratio, rssMiB: LIMITS.rssMiB },
+      limits: { ratio, rssMiB },
     };
     return [{ ...common, name: baseline, run: chain }, ...besideOther(ours, other)];
   }
   using link = await startFarLink(gateway.endpoint);
-  const [first, ...near] = candidatesAt('near', gateway.endpoint, LIMITS.fromS3ToChain);
-  const far = candidatesAt('far', link.endpoint, LIMITS.fromFarS3ToChain);
+  const [first, ...near] = candidatesAt('near', gateway.endpoint, LIMITS.fromS3ToChain, LIMITS.rssMiB);
+  const far = candidatesAt('far', link.endpoint, LIMITS.fromFarS3ToChain, LIMITS.farRssMiB);
   const withinLimits = await compare(`restore from S3, ${database}`, first, [...near, ...far], rounds);
 
   // Restore three members on this host, through a proxy that counts the downloaded bytes.

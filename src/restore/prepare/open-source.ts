@@ -11,6 +11,7 @@ import { factsOf } from '../candidates/collect.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseRecoveryPoint, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import type { BackupSelector } from '../choose-backup.ts';
+import { downloadEarly } from './early-download.ts';
 import { openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
@@ -105,24 +106,43 @@ async function openBackup(
   const passedOver = passedOverNotes(catalog, chosen);
   notes.push(...passedOver);
 
-  const firstPages = await summarizeBackup(chosen, { store }, inputs, context);
-  notes.push(...firstPages.notes);
-  if (firstPages.kind === 'archived') {
-    // A plan is still useful: the backup can leave the archive tier before its steps run.
-    if (!isPlan(options.purpose)) throw firstPages.error;
-    const { message, hint } = firstPages.error;
-    notes.push(hint === undefined ? message : `${message}: ${hint}`);
-  }
-  const summary = firstPages.kind === 'read' ? firstPages.summary : undefined;
+  // The first pages get the open connections, because everything else waits for them.
+  const firstPages = readFirstPages(chosen, options, inputs, context);
+  const early = downloadEarly(chosen.backup, options, inputs, context.signal);
+  const { summary, notes: summaryNotes } = await firstPages.catch(async (error: unknown) => {
+    await early.cancel();
+    throw error;
+  });
+  notes.push(...summaryNotes);
 
   const { backup, recoveryPoint, revision } = chosen;
   const kubernetes = summary?.kubernetes;
   const source =
     recoveryPoint === undefined
-      ? sourceOfBackup(backup, stores, identities, context, { store, kubernetes })
-      : sourceOfRecoveryPoint(recoveryPoint, { stores, changeStores, identities, store }, context, kubernetes);
+      ? sourceOfBackup(backup, early.stores, identities, context, { store, kubernetes })
+      : sourceOfRecoveryPoint(recoveryPoint, { stores: early.stores, changeStores, identities, store }, context, kubernetes);
   const warnings = unlistedWarnings(inputs, chosen.reachedMs ?? backup.timeMs);
-  return { source, chosen, summary, revision, notes, passedOver, warnings };
+  async function close(): Promise<void> {
+    await early.cancel();
+    await source.close();
+  }
+  return { source: { ...source, close }, chosen, summary, revision, notes, passedOver, warnings };
+}
+
+async function readFirstPages(
+  chosen: ChosenRecoveryPoint,
+  { store, purpose }: RestoreOptions,
+  inputs: RestoreInputs,
+  context: JobContext,
+): Promise<Pick<OpenedSource, 'summary' | 'notes'>> {
+  const firstPages = await summarizeBackup(chosen, { store }, inputs, context);
+  const { notes } = firstPages;
+  if (firstPages.kind === 'read') return { summary: firstPages.summary, notes };
+  if (firstPages.kind === 'unreadable') return { summary: undefined, notes };
+  // A plan is still useful: the backup can leave the archive tier before its steps run.
+  if (!isPlan(purpose)) throw firstPages.error;
+  const { message, hint } = firstPages.error;
+  return { summary: undefined, notes: [...notes, hint === undefined ? message : `${message}: ${hint}`] };
 }
 
 function withUnlistedHint(error: unknown, inputs: RestoreInputs): unknown {

@@ -2,6 +2,8 @@
 import { readBudget, type ReadBudget } from './budget.ts';
 
 const INITIAL_WINDOW = 8;
+/** Every caller waits for the first result. Only a far store takes this long. */
+const SLOW_FIRST_READ_MS = 200;
 
 export interface ReadAheadOptions<Item> {
   readonly signal: AbortSignal;
@@ -30,6 +32,7 @@ export async function* readAhead<Item, Result>(
   const reading = AbortSignal.any([signal, stop.signal]);
   const started: StartedRead<Result>[] = [];
   let window = Math.min(INITIAL_WINDOW, budget.requests);
+  const startMs = performance.now();
   let heldBytes = 0;
   let next = 0;
 
@@ -47,11 +50,17 @@ export async function* readAhead<Item, Result>(
     for (let isFirst = true; ; isFirst = false) {
       signal.throwIfAborted();
       fillWindow();
-      const due = started.shift();
+      const [due] = started;
       if (due === undefined) return;
-      // Every caller waits for the first result, however near the store is.
-      if (!isFirst && !due.isSettled) window = Math.min(2 * window, budget.requests);
-      yield await due.result;
+      const wasReady = due.isSettled;
+      const result = await due.result;
+      const hasWaited = isFirst ? performance.now() - startMs >= SLOW_FIRST_READ_MS : !wasReady;
+      if (hasWaited) {
+        window = Math.min(2 * window, budget.requests);
+        fillWindow();
+      }
+      yield result;
+      void started.shift();
       heldBytes -= due.bytes;
     }
   } finally {

@@ -1,0 +1,68 @@
+/** Starts a download before its reader is ready, so that the connections are open and the read-ahead is full by then. */
+import { raceTimeout } from '../../util/timeouts.ts';
+import { orAbort, succeeds } from '../../util/waiting.ts';
+import type { Store } from '../types.ts';
+
+/** The first block comes from the plain GET. Asking for the second starts the concurrent ranges. */
+const EARLY_BLOCKS = 2;
+/** A slower link is needed for the requests that the caller is waiting for. */
+const START_TIMEOUT_MS = 1_500;
+/** After this time, such as at a prompt, the server may close a paused response. */
+const MAX_UNUSED_MS = 10_000;
+
+export interface EarlyDownload {
+  /** Its first `stream` of the entire object continues the download. If that was given up, it starts a new one. */
+  readonly store: Store;
+  readonly cancel: () => Promise<void>;
+}
+
+export function startEarlyDownload(store: Store, key: string, signal: AbortSignal): EarlyDownload {
+  const stop = new AbortController();
+  const reading = AbortSignal.any([signal, stop.signal]);
+  const download = store.stream(key, { signal: reading })[Symbol.asyncIterator]();
+  const expiry = setTimeout(() => void cancel(), MAX_UNUSED_MS).unref();
+  const firstBlocks: Buffer[] = [];
+  let isClaimed = false;
+
+  async function readFirstBlocks(): Promise<void> {
+    while (firstBlocks.length < EARLY_BLOCKS) {
+      const next = await download.next();
+      if (next.done === true) return;
+      firstBlocks.push(next.value);
+    }
+  }
+
+  async function cancel(): Promise<void> {
+    clearTimeout(expiry);
+    stop.abort();
+    if (download.return !== undefined) await succeeds(download.return());
+    firstBlocks.length = 0;
+  }
+
+  // An error is dropped here. The new download meets it again, and reports it.
+  const started = raceTimeout(START_TIMEOUT_MS, reading, readFirstBlocks).catch(cancel);
+
+  async function* resume(readerSignal: AbortSignal): AsyncGenerator<Buffer, void> {
+    clearTimeout(expiry);
+    try {
+      await orAbort(started, readerSignal);
+      if (stop.signal.aborted) return yield* store.stream(key, { signal: readerSignal });
+      yield* firstBlocks.splice(0);
+      for (;;) {
+        const next = await orAbort(download.next(), readerSignal);
+        if (next.done === true) return;
+        yield next.value;
+      }
+    } finally {
+      await cancel();
+    }
+  }
+
+  const stream: Store['stream'] = (wanted, options) => {
+    const isSameRead = wanted === key && options.range === undefined && options.version === undefined;
+    if (isClaimed || !isSameRead) return store.stream(wanted, options);
+    isClaimed = true;
+    return resume(options.signal);
+  };
+  return { store: { ...store, stream }, cancel };
+}
