@@ -77,7 +77,12 @@ export async function findHiddenBackups(stores: readonly Store[], cluster: strin
       }
     }),
   );
-  return { hidden: hidden.toSorted((a, b) => b.ids[0]!.localeCompare(a.ids[0]!)), unchecked: unchecked.toSorted() };
+  return { hidden: sortHidden(hidden), unchecked: unchecked.toSorted() };
+}
+
+/** Newest first. */
+export function sortHidden(hidden: readonly HiddenBackups[]): HiddenBackups[] {
+  return hidden.toSorted((a, b) => b.ids[0]!.localeCompare(a.ids[0]!));
 }
 
 /** Returns the backups that have a manifest and data, newest first. */

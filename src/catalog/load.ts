@@ -63,8 +63,6 @@ export interface TrustedCatalogOptions extends Omit<ReadOptions, 'signal' | 'tru
   readonly except?: readonly string[] | undefined;
   /** A job that runs on a schedule caches a small catalog too. */
   readonly isRecurring?: boolean;
-  /** Runs after the manifests are read, concurrently with the request for the lifecycle rules. */
-  readonly afterManifests?: ((catalog: Catalog) => Promise<void>) | undefined;
 }
 
 /** Fewer objects are read within a second, so a command need not leave a file in the state directory. */
@@ -78,21 +76,17 @@ export async function readTrustedCatalog(
   stores: readonly Store[],
   cluster: string,
   { config, signal, now = () => new Date() }: Pick<JobContext, 'config' | 'signal'> & Partial<Pick<JobContext, 'now'>>,
-  { except, isRecurring = false, afterManifests, ...options }: TrustedCatalogOptions = {},
+  { except, isRecurring = false, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
   const settings = settingsOf(config, cluster);
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const minObjects = isRecurring ? 0 : MIN_CACHED_OBJECTS;
   const caching = options.cache === undefined ? { cache: catalogCache(config, minObjects), reread } : {};
   const stored = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  if (settings === undefined) return stored;
   // A caller with its own listing polls many clusters, and must not pay a request for each.
   const queriesRules = options.listed === undefined;
-  const expiryOptions = { configs: config.stores, queriesRules, nowMs: now().getTime(), signal };
-  const [expiries] = await Promise.all([
-    settings === undefined ? [] : readExpiries(stored, stores, expiryOptions),
-    afterManifests?.(stored),
-  ]);
-  if (settings === undefined) return stored;
+  const expiries = await readExpiries(stored, stores, { configs: config.stores, queriesRules, nowMs: now().getTime(), signal });
   const catalog = expiries.length === 0 ? stored : { ...stored, expiries };
   // The rules of a store also explain the copies of a watched cluster.
   return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));

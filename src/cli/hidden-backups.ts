@@ -1,5 +1,6 @@
 /** Tells an operator who looks for backups about deleted ones that a store still keeps. */
 import { findHiddenBackups, type HiddenBackups, hiddenText, recoveryCommands } from '../catalog/hidden-backups.ts';
+import { searchHiddenDuring } from '../catalog/hidden-search.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { Store } from '../store/types.ts';
@@ -16,11 +17,17 @@ export async function findHidden(
   return (await findHiddenBackups(reachable, catalog?.cluster, context.signal)).hidden;
 }
 
-export async function warnAboutHidden(invocation: Invocation, stores: readonly Store[], catalog: Catalog): Promise<void> {
-  for (const hidden of await findHidden(invocation, stores, catalog)) {
+export async function withHiddenWarnings(
+  invocation: Invocation,
+  { stores, cluster }: { readonly stores: readonly Store[]; readonly cluster: string },
+  loadCatalog: () => Promise<Catalog>,
+): Promise<Catalog> {
+  const found = await searchHiddenDuring(loadCatalog(), stores, cluster, invocation.context.signal);
+  for (const hidden of found.hidden) {
     const isShown = invocation.context.config.includeDeleted === true && hidden.undelete.length === 0;
     if (!isShown) printNote(invocation.output, `${hiddenText(hidden)}; ${recoveryHint(hidden)}`, 'warning');
   }
+  return found.catalog;
 }
 
 /** Corrects an error that says that there are no backups. Returns other errors unchanged. */

@@ -79,12 +79,12 @@ export async function withCatalog(
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
     const { stores, cluster } = backupSource;
-    async function afterManifests(listed: Catalog): Promise<void> {
-      if (hidden && stores.some(({ versions }) => versions !== undefined))
-        await (await import('./hidden-backups.ts')).warnAboutHidden(invocation, stores, listed);
-    }
-    const options = { except, afterManifests, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
-    const catalog = await loadCatalog(stores, cluster, invocation.context, options);
+    const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
+    const load = (): Promise<Catalog> => loadCatalog(stores, cluster, invocation.context, options);
+    const searchesHidden = hidden && stores.some(({ versions }) => versions !== undefined);
+    const catalog = searchesHidden
+      ? await (await import('./hidden-backups.ts')).withHiddenWarnings(invocation, backupSource, load)
+      : await load();
     if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
   }
