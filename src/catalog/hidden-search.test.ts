@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { dataKey, manifestKey } from '../format/object-keys.ts';
-import type { Versions } from '../store/types.ts';
+import type { ObjectVersion, Versions } from '../store/types.ts';
 import { orAbort } from '../util/waiting.ts';
 import { searchHiddenDuring } from './hidden-search.ts';
 import type { Catalog } from './types.ts';
@@ -13,6 +13,17 @@ afterEach(() => void vi.useRealTimers());
 
 const sleep = (ms: number) => new Promise((resolve) => void setTimeout(resolve, ms));
 
+function versionsOf(id: string, state: ObjectVersion['state']): ObjectVersion[] {
+  const keys = [dataKey('prod', id, 'none'), manifestKey('prod', id, '1')];
+  return keys.map((key) => ({ key, size: 1, modified: new Date(0), version: '1', state, digest: undefined }));
+}
+
+async function findIds(reading: Promise<Pick<Catalog, 'unreachable'>>, versions: Versions): Promise<string[]> {
+  const result = searchHiddenDuring(reading, [{ ...memoryStore('far'), versions }], 'prod', new AbortController().signal);
+  await vi.runAllTimersAsync();
+  return (await result).hidden.flatMap(({ ids }) => ids);
+}
+
 async function search(catalogMs: number, versionsMs: number, unreachable: Catalog['unreachable'] = []) {
   const events: string[] = [];
   const versions: Versions = {
@@ -21,17 +32,14 @@ async function search(catalogMs: number, versionsMs: number, unreachable: Catalo
       events.push('start');
       await orAbort(sleep(versionsMs), signal);
       events.push('end');
-      for (const key of [dataKey('prod', ID, 'none'), manifestKey('prod', ID, '1')])
-        yield { key, size: 1, modified: new Date(0), version: '1', state: 'old', digest: undefined };
+      yield* versionsOf(ID, 'old');
     },
   };
   const reading = sleep(catalogMs).then(() => {
     events.push('catalog');
     return { unreachable };
   });
-  const result = searchHiddenDuring(reading, [{ ...memoryStore('far'), versions }], 'prod', new AbortController().signal);
-  await vi.runAllTimersAsync();
-  return { events, ids: (await result).hidden.flatMap(({ ids }) => ids) };
+  return { events, ids: await findIds(reading, versions) };
 }
 
 test.each([
@@ -44,4 +52,16 @@ test.each([
 
 test('nothing waits for a store that the catalog could not list', async () => {
   expect(await search(1_000, 9_000, [{ store: 'far', error: new Error('down') }])).toEqual({ events: ['start', 'catalog'], ids: [] });
+});
+
+test('a search that is stopped while it reads the locks is repeated, and misses no locked backup', async () => {
+  const [visible, locked] = ['20261121T120000000Z-725hyn', '20261120T120000000Z-725hyn'];
+  const versions: Versions = {
+    isLocked: (_version, { signal }) => orAbort(sleep(9_000), signal).then(() => true),
+    async *list() {
+      yield* [...versionsOf(locked, 'old'), ...versionsOf(visible, 'current'), ...versionsOf(ID, 'old')];
+    },
+  };
+  const reading = sleep(20_000).then(() => ({ unreachable: [] }));
+  expect(await findIds(reading, versions)).toEqual([ID, locked]);
 });
