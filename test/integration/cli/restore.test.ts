@@ -1,10 +1,10 @@
 // @programs age etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7 versitygw zstd
 /** Runs `restore` as an operator does, with a real etcd before and after. */
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import type { Acceptance, Manifest, RestoreRecord } from '../../../src/format/types.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
@@ -12,11 +12,13 @@ import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startS3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites, startRestored, type Site } from '../../support/restore/restored-cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { rowsOf, SCREEN_ROWS } from '../../support/screen.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -552,6 +554,43 @@ test('prompts before it replaces data in an interactive session', async () => {
   expect(readdirSync(join(data, 'member'))).toEqual(['mine']);
   expect(await call(true)).toBe(0);
 });
+
+test(
+  'a large backup in S3 is downloaded once, and a refused restore of it exits without a write',
+  onFreePorts(async (testDirectory) => {
+    await using gateway = await startGateway();
+    await gateway.createBucket('backups');
+    await using proxy = await startS3FaultProxy(gateway.endpoint);
+    await using source = await startCluster({ minor: MINOR });
+    await source.fill({ keys: 120, valueBytes: 100_000, prefix: '/data/', compressible: false });
+    const s3 = { gateway: { ...gateway, endpoint: proxy.url }, bucket: 'backups' };
+    const made = product({ directory: join(testDirectory, 'product'), cluster: source, noDisk: true, s3 });
+    const { id } = await made.backup();
+    const readData = async (from: Pick<Cluster, 'etcdctl'>) => hash('sha256', await from.etcdctl(['get', '--prefix', '/data/', '--hex']));
+    const original = await readData(source);
+    await source.stop();
+
+    const sites = await newSites(1, join(testDirectory, 'sites'));
+    const args = ['restore', id, '--json', '--config', made.configPath, '--initial-cluster', initialClusterOf(sites), '--data-dir'];
+    const occupied = join(testDirectory, 'occupied');
+    mkdirSync(join(occupied, 'etcd/member'), { recursive: true });
+    const beforeRefusal = proxy.requests.length;
+    expect(await runWarden([...args, join(occupied, 'etcd')])).toMatchObject({ code: 14 });
+    expect(readdirSync(occupied, { recursive: true })).toEqual(['etcd', 'etcd/member']);
+    expect(proxy.requests.slice(beforeRefusal).filter(({ method }) => !['GET', 'HEAD'].includes(method))).toEqual([]);
+
+    const beforeRestore = proxy.requests.length;
+    // On a busy host, the time limits of the early download would start a second one.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const restored = await runInProcess([...args, sites[0]!.dataDir]).finally(() => vi.useRealTimers());
+    expect(restored.code, restored.stdout).toBe(0);
+    const reads = proxy.requests.slice(beforeRestore).filter(({ verb, path }) => verb === 'Get' && path.includes(`${id}.db`));
+    expect(reads.filter(({ headers }) => headers.range === undefined)).toHaveLength(1);
+    const { token } = JSON.parse(restored.stdout) as Restored;
+    await using running = await startRestored({ minor: MINOR, sites, token });
+    expect(await readData(running)).toBe(original);
+  }),
+);
 
 test(
   'the commands of a plan work as pasted, with a configuration file, an encrypted backup in S3 and Kubernetes keys',
