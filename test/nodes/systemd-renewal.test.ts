@@ -8,7 +8,7 @@ import { initAndStart, untilReady, untilSucceeds } from '../support/nodes/system
 import { startSite, type Site } from '../support/nodes/systemd/site.ts';
 
 const PKI = '/etc/client/pki';
-const COMPANY_CA = '/root/company-ca.pem';
+const COMPANY_CA = '/home/ops/company-ca.pem';
 const DELIVERED = '/run/credentials/etcd-warden.service';
 const HAS_CURRENT_FILES = [
   `cmp ${DELIVERED}/etcd-ca.crt ${PKI}/ca.crt`,

@@ -10,7 +10,7 @@ import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 const SECRET = '/registry/secrets/default/one';
 const PLAIN = Buffer.from(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'one', namespace: 'default' } }));
 const KEY = testKey('aescbc', 'key1');
-const KEYS = '/root/keys/enc.yaml';
+const KEYS = '/home/ops/keys/enc.yaml';
 const KEY_MISSING = 'a restored API server would be unable to read some data';
 
 let site: Site;
@@ -70,7 +70,7 @@ test('the keys are tested that a private pod manifest mounts under another path'
   const host = await addHost('mapped');
   const flags = await addApiServer(host, '/config/enc.yaml');
   const containers = [{ name: 'api', command: ['kube-apiserver', ...flags], volumeMounts: [{ name: 'keys', mountPath: '/config' }] }];
-  const pod = { apiVersion: 'v1', kind: 'Pod', spec: { containers, volumes: [{ name: 'keys', hostPath: { path: '/root/keys' } }] } };
+  const pod = { apiVersion: 'v1', kind: 'Pod', spec: { containers, volumes: [{ name: 'keys', hostPath: { path: '/home/ops/keys' } }] } };
   await host.write('/etc/kubernetes/manifests/kube-apiserver.yaml', JSON.stringify(pod), '600');
   await host.sh('etcd-warden init --yes --to /srv/backups');
   await loseKey(host);

@@ -4,7 +4,7 @@ import { accessAdviceOf, staleMountsOf } from './access.ts';
 
 test.each([
   ['/srv/pki', 'ENOENT', 'pod', /\/srv\/pki of the node.*controlPlane\.backupFiles.*volumeMounts/],
-  ['/root/pki', 'ENOENT', 'service', /ProtectHome=tmpfs and BindReadOnlyPaths=/],
+  ['/home/ops/pki', 'ENOENT', 'service', /ProtectHome=tmpfs and BindReadOnlyPaths=/],
   ['/var/tmp/pki', 'ENOENT', 'service', /with BindReadOnlyPaths=/],
   ['/etc/pki', 'EACCES', 'service', /drop-in for backup\.files/],
 ] as const)('%s with %s in a %s gets the advice that fits', (path, errno, sandbox, advice) => {
@@ -13,7 +13,7 @@ test.each([
 
 test('a file that root would miss too gets no advice', () => {
   expect(accessAdviceOf('/etc/pki', 'ENOENT', 'service')).toBeUndefined();
-  expect(accessAdviceOf('/root/pki', 'ENOENT', undefined)).toBeUndefined();
+  expect(accessAdviceOf('/home/ops/pki', 'ENOENT', undefined)).toBeUndefined();
 });
 
 test('a stored file is stale if the host has replaced the source of its mount', () => {

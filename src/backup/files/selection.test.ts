@@ -36,10 +36,10 @@ test('of a shared directory, only the files that flags name and the key of the C
 });
 
 test.each([
-  ['STATE_DIRECTORY', ['/root/sa.key']],
-  ['KUBERNETES_SERVICE_HOST', ['/root/sa.key', '/srv/tokens.csv']],
+  ['STATE_DIRECTORY', ['/home/ops/sa.key']],
+  ['KUBERNETES_SERVICE_HOST', ['/home/ops/sa.key', '/srv/tokens.csv']],
 ])('with %s, a file that the sandbox may hide is not silently omitted', async (variable, paths) => {
-  addApiServer('--service-account-signing-key-file=/root/sa.key --token-auth-file=/srv/tokens.csv');
+  addApiServer('--service-account-signing-key-file=/home/ops/sa.key --token-auth-file=/srv/tokens.csv');
   for (const name of [variable, 'INVOCATION_ID']) vi.stubEnv(name, 'set');
   onTestFinished(() => void vi.unstubAllEnvs());
   expect((await select()).paths).toEqual(paths);
