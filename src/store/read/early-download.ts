@@ -5,7 +5,7 @@ import type { Store } from '../types.ts';
 
 /** The first block comes from the plain GET. Asking for the second starts the concurrent ranges. */
 const EARLY_BLOCKS = 2;
-/** A slower link is needed for the requests that the caller is waiting for. */
+/** A download that starts more slowly is cancelled, to free the link for the other requests of the caller. */
 const START_TIMEOUT_MS = 1_500;
 /** After this time, such as at a prompt, the server may close a paused response. */
 const MAX_UNUSED_MS = 10_000;
