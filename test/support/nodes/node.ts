@@ -6,6 +6,7 @@ import { addressOf, Host } from './host.ts';
 import { CONTAINERD_TEMPLATE, loadImages } from './images.ts';
 import { GATEWAY, SHARED, type Network } from './network.ts';
 import { HOME } from './shell.ts';
+import { SSH_CLIENT, SSH_SERVER } from './ssh.ts';
 
 /** The load balancer and the routes to pods cover these. */
 export const NODE_NUMBERS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
@@ -40,14 +41,7 @@ const SERVICES = `
     exec kubelet --config=/var/lib/kubelet/config.yaml --kubeconfig=/etc/kubernetes/kubelet.conf \\
       --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS $KUBELET_EXTRA_ARGS
   }
-  serve_ssh() {
-    while read -r request; do
-      (set +e; bash -c "$(cat $request/command)" <$request/in >$request/out 2>$request/err; echo $? >$request/code) &
-    done <>$DISK.ssh
-  }
-  rm -f $DISK.ssh
-  mkfifo $DISK.ssh
-  serve_ssh &
+  ${SSH_SERVER}
   supervise containerd /etc/containerd/config.toml &
   supervise kubelet /var/lib/kubelet/config.yaml &
   wait`;
@@ -78,24 +72,6 @@ for unit in "\${words[@]:1}"; do
     *) echo "the systemctl of test nodes does not support $verb" >&2; exit 1 ;;
   esac
 done
-`;
-
-/** Plans copy files with `ssh HOST COMMAND`. There is no sshd: the request goes to the node's first process through the shared files. */
-const SSH = `#!/bin/bash
-host=\${1#root@}
-shift
-disk=$(grep -lwF -e "$host" ${SHARED}/hosts/*/etc/hosts)
-disk=\${disk%/etc/hosts}
-[ -e "$disk.pid" ] || { echo "ssh: connect to host $host port 22: No route to host" >&2; exit 255; }
-request=$(mktemp -d ${SHARED}/ssh.XXXXXX)
-trap 'rm -r $request' EXIT
-echo "$*" >$request/command
-if [ -t 0 ]; then :; else cat; fi >$request/in
-echo $request >$disk.ssh
-until [ -s $request/code ]; do sleep 0.1; done
-cat $request/out
-cat $request/err >&2
-exit "$(cat $request/code)"
 `;
 
 /** The user namespace has no cgroup controllers, and may not lower OOM scores. */
@@ -130,7 +106,7 @@ export class KubeNode extends Host {
       [ ! -d $root ] || exit 0
       cp -al ${CONTAINERD_TEMPLATE} $root
       find $root -maxdepth 2 -name '*.db' | while read -r db; do cp -a "$db" "$db.own"; mv "$db.own" "$db"; done`);
-    await network.write(`${disk}/usr/local/bin/ssh`, SSH, '755');
+    await network.write(`${disk}/usr/local/bin/ssh`, SSH_CLIENT, '755');
     const routes = NODE_NUMBERS.filter((other) => other !== number).map(
       (other) => `ip route add ${podSubnetOf(other)} via ${addressOf(other)}`,
     );
