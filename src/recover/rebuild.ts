@@ -35,6 +35,7 @@ import type { Rebuild } from './types.ts';
 import { startWithoutRival, waitForOthers } from './waiting.ts';
 import { countOwnKeys, listApiServers } from './writes.ts';
 import { memberText } from '../util/names.ts';
+import type { RecoveryStepName } from './decide/step-names.ts';
 
 export interface RebuildRequest extends SourceRequest {
   /** The flags that a command on another host needs. */
@@ -47,7 +48,7 @@ export function rebuildSteps(
   member: LocalMember,
   rebuild: Omit<Rebuild, 'lost'>,
   request: RebuildRequest,
-  done: readonly string[],
+  done: readonly RecoveryStepName[],
 ): RecoveryStep<RebuildJournal>[] {
   const { running } = rebuild;
   const { flags } = request;

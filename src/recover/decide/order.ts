@@ -1,6 +1,7 @@
-/** The order of the steps. JSON and the journal contain their names. */
+/** The order of the steps. */
 import { hasChangedHost, RECORD_STEP, WAITING_STEP } from './progress.ts';
 import { othersOf } from './members.ts';
+import type { JoinStepName, RebuildStepName, UndoStepName } from './step-names.ts';
 import type { ConfirmedRebuild, PastRun } from './types.ts';
 
 export interface HostShape {
@@ -9,15 +10,6 @@ export interface HostShape {
   readonly units?: readonly string[];
   readonly dependents: readonly string[];
 }
-
-type Stop = 'stop-clients' | 'stop-etcd';
-export type HostStepName = Stop | 'start-clients' | 'restart-kubelet';
-export type RebuildStepName =
-  | HostStepName
-  | ('stop-others' | 'control-plane' | 'restore' | 'configure' | 'check' | 'start-etcd' | 'record' | 'register-node')
-  | ('publish' | 'backup');
-export type JoinStepName = HostStepName | 'wait' | 'join';
-export type UndoStepName = `undo-${Stop | 'leave' | 'restore' | 'withdraw' | 'start-etcd' | 'start-clients'}`;
 
 export const STORE_STEPS = ['publish', 'backup'] as const;
 

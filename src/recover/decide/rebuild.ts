@@ -20,6 +20,7 @@ import { Refusal } from './refusal.ts';
 import { isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
 import type { Facts, Gather, GatheredFacts, OldCluster, PastRebuild, RebuildDecision, SituationFacts } from './types.ts';
 import { memberText } from '../../util/names.ts';
+import type { RecoveryStepName } from './step-names.ts';
 
 type Outcome = Gather | Refusal | RebuildDecision;
 
@@ -91,7 +92,7 @@ export function decideResume(facts: Facts, run: PastRebuild): Outcome {
  * Continues a rebuild without new conditions.
  * @param again the finished steps that run again
  */
-export function resumeAsConfirmed({ rebuild }: PastRebuild, again: readonly string[] = []): RebuildDecision {
+export function resumeAsConfirmed({ rebuild }: PastRebuild, again: readonly RecoveryStepName[] = []): RebuildDecision {
   const { clusters, running, hadQuorum } = rebuild;
   return { action: 'resume', clusters, quorum: hadQuorum ? 'yes' : 'no', running, undeclared: [], startMaySuffice: false, again };
 }

@@ -2,6 +2,7 @@
 import type { WardenError } from '../../errors.ts';
 import type { Claim } from '../../format/claim.ts';
 import type { Succession } from '../../format/succession.ts';
+import type { RecoveryStepName } from './step-names.ts';
 
 export interface OldMember {
   readonly id: string;
@@ -112,7 +113,7 @@ export interface Joining {
 
 export interface RunProgress {
   /** The finished steps, including those of an undo. */
-  done: string[];
+  done: RecoveryStepName[];
   state: 'running' | 'finished' | 'undoing' | 'undone';
   /** This run or an unfinished one before it has begun to stop the member or its clients. */
   wasStopped?: boolean;
@@ -236,7 +237,7 @@ export interface RebuildDecision {
   /** The data is intact, and etcd is only stopped. */
   readonly startMaySuffice: boolean;
   /** The finished steps that run again. */
-  readonly again: readonly string[];
+  readonly again: readonly RecoveryStepName[];
 }
 
 export interface JoinDecision {
@@ -255,7 +256,7 @@ export interface UndoDecision {
   readonly cluster: OldCluster | undefined;
   readonly undeclared: readonly OldMember[];
   readonly endsQuorum: boolean;
-  readonly again: readonly string[];
+  readonly again: readonly RecoveryStepName[];
 }
 
 export interface RepairDecision {

@@ -5,6 +5,7 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import type { RecoverContext } from '../context.ts';
 import { WAITING_STEP } from '../decide/progress.ts';
 import type { RunProgress } from '../decide/types.ts';
+import type { RecoveryStepName } from '../decide/step-names.ts';
 
 export interface StepWork<Journal, Context = RecoverContext> {
   /** In the imperative, for the screen. */
@@ -14,8 +15,7 @@ export interface StepWork<Journal, Context = RecoverContext> {
 }
 
 export interface RecoveryStep<Journal, Context = RecoverContext> extends StepWork<Journal, Context> {
-  /** JSON and the journal contain it. A restore plan has the same name for the same step. */
-  readonly name: string;
+  readonly name: RecoveryStepName;
 }
 
 export interface RunTarget<Journal> {
@@ -26,10 +26,10 @@ export interface RunTarget<Journal> {
 }
 
 /** Returns the steps that are not done yet, in this order. */
-export function stepsOf<Name extends string, Journal, Context = RecoverContext>(
+export function stepsOf<Name extends RecoveryStepName, Journal, Context = RecoverContext>(
   order: readonly Name[],
   work: Readonly<Record<NoInfer<Name>, StepWork<Journal, Context>>>,
-  done: readonly string[],
+  done: readonly RecoveryStepName[],
 ): RecoveryStep<Journal, Context>[] {
   return order.filter((name) => !done.includes(name)).map((name) => ({ name, ...work[name] }));
 }

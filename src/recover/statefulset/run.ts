@@ -136,8 +136,8 @@ function withPodState(error: unknown, journal: PodJournal, steps: readonly PodSt
 
 function describePods({ done, state }: PodJournal, steps: readonly PodStep[]): string {
   const prefix = state === 'undoing' ? 'undo-' : '';
-  const stop = `${prefix}stop-etcd`;
-  const start = `${prefix}start-etcd`;
+  const stop = `${prefix}stop-etcd` as const;
+  const start = `${prefix}start-etcd` as const;
   const failed = steps.find(({ name }) => !done.includes(name))?.name;
   if (done.includes(start)) return 'the etcd pods were started';
   if (failed === stop || failed === start) return 'the etcd pods may be STOPPED';

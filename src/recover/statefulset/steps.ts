@@ -4,7 +4,7 @@ import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { yieldsToQuorum } from '../decide/gates.ts';
-import type { RebuildStepName, UndoStepName } from '../decide/pods/order.ts';
+import type { PodRebuildStepName, PodUndoStepName } from '../decide/step-names.ts';
 import { contentOf } from '../decide/pods/progress.ts';
 import type { VolumeBefore } from '../decide/pods/types.ts';
 import { findOvertaker, needsNewPvc } from '../decide/pods/volumes.ts';
@@ -33,7 +33,7 @@ type Work = StepWork<PodJournal, PodRun>;
 
 const RETENTION_TITLE = 'put the retention policy of the PVCs back';
 
-export function rebuildWorkOf({ pods, gitOps, shape }: PodRun, { builder, retention }: PodJournal): Record<RebuildStepName, Work> {
+export function rebuildWorkOf({ pods, gitOps, shape }: PodRun, { builder, retention }: PodJournal): Record<PodRebuildStepName, Work> {
   const builderPvc = pvcsOf(pods.filter(({ name }) => name === builder));
   const otherPvcs = pvcsOf(pods.filter(({ name }) => name !== builder));
   const controllers = gitOps.pausable.map(labelOf);
@@ -55,7 +55,7 @@ export function rebuildWorkOf({ pods, gitOps, shape }: PodRun, { builder, retent
   };
 }
 
-export function undoWorkOf(run: PodRun, journal: PodJournal): Record<UndoStepName, Work> {
+export function undoWorkOf(run: PodRun, journal: PodJournal): Record<PodUndoStepName, Work> {
   const work = rebuildWorkOf(run, journal);
   return {
     'undo-pause-gitops': work['pause-gitops'],

@@ -19,7 +19,7 @@ const COMMON = {
   name: 'configure',
   title: 'check that etcd starts with these settings',
   why: 'etcd reads the initial-* settings only if it does not find the restored data directory. In that case, with `existing` it copies the data from the other members or fails to start. With `new` it would serve an empty database without any error',
-};
+} as const;
 
 export function configureSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const { platform } = input;

@@ -8,7 +8,7 @@ import { lostTlsWarnings } from './lost-tls.ts';
 import { knownClientUrls } from './members.ts';
 import { managedWarning } from './rancher-managed.ts';
 import { command } from './shell.ts';
-import type { LeftOut, PlanInput, PlanStep, RestorePlan } from './types.ts';
+import type { LeftOut, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
 /** This warning is also shown after a restore, which prints the etcd settings without the other warnings. */
 export const GUESSED_CLIENT_URLS_WARNING = 'the client URLs are guessed from the peer ports: change them if needed';
@@ -75,7 +75,7 @@ export function leftOutText({ from, to, args }: LeftOut): string {
 /** An operator who skips to the commands sees it there. */
 export function withLeftOut(steps: readonly PlanStep[], { leftOut }: PlanInput['source']): readonly PlanStep[] {
   if (leftOut === undefined) return steps;
-  const restoring = new Set(['restore', 'reset', 'rancher-restore']);
+  const restoring = new Set<PlanStepName>(['restore', 'reset', 'rancher-restore']);
   return steps.map((each) => (restoring.has(each.name) ? { ...each, notes: [leftOutText(leftOut), ...each.notes] } : each));
 }
 

@@ -12,7 +12,7 @@ import { kubeadmConfigReminders } from './configure.ts';
 import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { planRestore } from './plan.ts';
 import { certificateNotes, hasApiServers, manualStartOf, usesOtherKubernetes } from './steps.ts';
-import type { MemberPlan, PlanInput, PlanStep, RestorePlan } from './types.ts';
+import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
 export interface BriefSteps {
   readonly steps: readonly Step[];
@@ -34,7 +34,7 @@ interface Remaining {
   readonly restored: readonly MemberPlan[];
   readonly others: readonly MemberPlan[];
   /** Merges the steps that have this name. Returns undefined if there is none. */
-  readonly planned: (name: string) => Pick<PlanStep, 'commands' | 'notes'> | undefined;
+  readonly planned: (name: PlanStepName) => Pick<PlanStep, 'commands' | 'notes'> | undefined;
 }
 
 /** @returns undefined for a volume of a StatefulSet, whose plan has the steps */

@@ -93,7 +93,7 @@ function stopClients(input: PlanInput): PlanStep {
   const common = {
     name: 'stop-clients',
     why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
-  };
+  } as const;
   if (!hasApiServers(input)) return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
   const certain = platform === 'kubeadm' || source.kubernetes === true;
   return step({
@@ -198,7 +198,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       members.length === 1
         ? 'a single member serves clients as soon as it has started'
         : `start all members within a few minutes: no member serves clients until ${majority(members.length)} of ${members.length} are running`,
-  };
+  } as const;
   // The other hosts of the old cluster still have the old data.
   const where = input.host !== undefined && members.length === 1 ? THIS_HOST : EACH_MEMBER_HOST;
   const manualStart = manualStartOf(input);
@@ -293,7 +293,10 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
 }
 
 function startClients(input: PlanInput): PlanStep {
-  const common = { name: 'start-clients', why: 'do this only after the check, which cannot distinguish new writes from incorrect data' };
+  const common = {
+    name: 'start-clients',
+    why: 'do this only after the check, which cannot distinguish new writes from incorrect data',
+  } as const;
   if (!hasApiServers(input)) return step({ ...common, title: 'start the clients', where: WHERE_PHRASES.sameClients });
   const pods = input.host?.knownPods ?? CONTROL_PLANE;
   const others = CONTROL_PLANE.filter((pod) => !pods.includes(pod));

@@ -9,7 +9,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { MAKE_STAGING_DIR, STAGING_REMOVAL_NOTE } from './commands.ts';
 import { command } from './shell.ts';
-import type { PlanStep, RestorePlan } from './types.ts';
+import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
 import { step } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
@@ -26,7 +26,7 @@ export interface PlannedSurvivor extends Survivor {
 }
 
 /** Steps that write or copy the file. */
-const NEEDS_FILE: ReadonlySet<string> = new Set(['fetch', 'export']);
+const NEEDS_FILE: ReadonlySet<PlanStepName> = new Set(['fetch', 'export']);
 
 export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): RestorePlan {
   const { steps } = plan;
@@ -102,7 +102,7 @@ function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurviv
 
 /** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
 function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[] {
-  const others = {
+  const others: PlanStep = {
     ...stop,
     name: 'stop-others',
     title: 'stop the rest of the old cluster and keep it stopped',

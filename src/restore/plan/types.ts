@@ -150,9 +150,19 @@ export interface HostNeeds {
   readonly certificates: readonly string[];
 }
 
+/** JSON contains these names, so they are stable. */
+export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
+type HostStepName =
+  | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
+  | ('delete-leader-keys' | 'start-clients' | 'restart-caches' | 'clean-up');
+type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
+type RancherStepName =
+  | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')
+  | ('replace-nodes' | 'place-snapshot' | 'rancher-restore' | 'add-nodes');
+type StatefulSetStepName = 'backup' | 'create-secret' | 'read-backup' | 'pause-gitops' | 'keep-claims' | 'resume-gitops';
+
 export interface PlanStep extends Step {
-  /** The stable step name: `prepare-hosts`, `stop-clients`, `stop-etcd`, `fetch`, `restore`, `configure`, `start-etcd`, `check`, `delete-leader-keys`, `start-clients`, `restart-caches`, `export`, `reset`, `start-first`, `move-db`, `start-api-servers`, `start-others`, `clean-up`; with Rancher also `choose`, `replace-nodes`, `place-snapshot`, `rancher-restore`, `add-nodes`; in a StatefulSet also `backup`, `pause-gitops`, `keep-claims`, `create-secret`, `read-backup`, `resume-gitops`. */
-  readonly name: string;
+  readonly name: PlanStepName;
   readonly why: string;
   /** For example, `every host with an API server` or `m2 (10.0.0.2)`. */
   readonly where: string;

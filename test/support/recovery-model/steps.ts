@@ -5,7 +5,7 @@ import { mergeSuccessions, type Succession } from '../../../src/format/successio
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
 import { othersOf } from '../../../src/recover/decide/members.ts';
-import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/order.ts';
+import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Target } from '../../../src/recover/decide/types.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';

@@ -227,7 +227,7 @@ describe('an unfinished run', () => {
 
   test('has no bearing on a disaster of its new cluster', () => {
     expect(recover(STARTED, [built(0), built(1, { unfit: true }), pod(2, EMPTY)])).toMatchObject(AFRESH);
-    const recorded = { ...STARTED, done: [...STARTED.done, 'record'] };
+    const recorded = { ...STARTED, done: [...STARTED.done, 'record' as const] };
     expect(recover(recorded, three(built))).toMatchObject(AFRESH);
     expect(recover(recorded, three(built).map(running))).toMatchObject({ action: 'resume' });
   });

@@ -23,7 +23,7 @@ test.each([
   ['a run without stores', { ...FINISHED, hasStores: false }, 3, 'stop-etcd restore start-etcd'],
   ['a run that has only stopped the pods', CONFIRMED, 0, 'stop-etcd restore start-etcd'],
   ['a run whose pods were started again', CONFIRMED, 3, ''],
-  ['a run whose data is back', { ...FINISHED, done: ['undo-restore'] }, 0, 'withdraw start-etcd'],
+  ['a run whose data is back', { ...FINISHED, done: ['undo-restore' as const] }, 0, 'withdraw start-etcd'],
   ['a run that is undone except in the stores', { ...FINISHED, state: 'undone' as const }, 0, 'withdraw'],
 ])('the undo of %s has only the steps that are needed', (_, run, replicas, steps) => {
   expect(

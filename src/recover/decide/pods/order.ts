@@ -1,20 +1,15 @@
-/** The order of the steps in a StatefulSet. JSON and the journal contain their names, and a restore plan has the same. */
+/** The order of the steps in a StatefulSet. */
+import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../step-names.ts';
 import { hasChangedSettings } from './progress.ts';
 import type { PastPodRun, PodFacts, SetShape } from './types.ts';
 import { needsNewPvc } from './volumes.ts';
 
-type StopName = 'pause-gitops' | 'keep-claims' | 'stop-etcd';
-export type RebuildStepName =
-  | StopName
-  | ('replace-claims' | 'restore' | 'copy' | 'start-etcd' | 'check' | 'record' | 'publish' | 'resume-gitops' | 'backup');
-export type UndoStepName = `undo-${StopName | 'restore' | 'withdraw' | 'start-etcd' | 'resume-gitops'}`;
-
 /** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
-export const STOP_STEPS: readonly StopName[] = ['pause-gitops', 'keep-claims', 'stop-etcd'];
-export const RELEASE_ORDER: readonly UndoStepName[] = ['undo-resume-gitops'];
+export const STOP_STEPS: readonly PodStopName[] = ['pause-gitops', 'keep-claims', 'stop-etcd'];
+export const RELEASE_ORDER: readonly PodUndoStepName[] = ['undo-resume-gitops'];
 
-export function rebuildOrder(set: SetShape, pods: readonly PodFacts[], run: PastPodRun): RebuildStepName[] {
-  const order: RebuildStepName[] = [];
+export function rebuildOrder(set: SetShape, pods: readonly PodFacts[], run: PastPodRun): PodRebuildStepName[] {
+  const order: PodRebuildStepName[] = [];
   if (run.mayHaveServed !== true) {
     order.push(...stopOrder(set));
     if (pods.some(needsNewPvc)) order.push('replace-claims');
@@ -34,10 +29,10 @@ export function undoStops({ replicas }: SetShape, { before, done, state }: PastP
   return before !== undefined || replicas === 0;
 }
 
-export function undoOrder(set: SetShape, run: PastPodRun): UndoStepName[] {
+export function undoOrder(set: SetShape, run: PastPodRun): PodUndoStepName[] {
   if (run.state === 'undone') return ['undo-withdraw'];
   const stops = undoStops(set, run);
-  const order: UndoStepName[] = [];
+  const order: PodUndoStepName[] = [];
   if (stops) order.push(...stopOrder(set).map((name) => `undo-${name}` as const), 'undo-restore');
   // The daemons must not take the old cluster for a superseded one when it starts.
   if (run.hasStores && run.restoreRecord !== undefined) order.push('undo-withdraw');
@@ -47,8 +42,8 @@ export function undoOrder(set: SetShape, run: PastPodRun): UndoStepName[] {
   return order;
 }
 
-function stopOrder({ hasGitOps, deletesPvcs }: SetShape): StopName[] {
-  const order: StopName[] = [];
+function stopOrder({ hasGitOps, deletesPvcs }: SetShape): PodStopName[] {
+  const order: PodStopName[] = [];
   if (hasGitOps) order.push('pause-gitops');
   if (deletesPvcs) order.push('keep-claims');
   return [...order, 'stop-etcd'];

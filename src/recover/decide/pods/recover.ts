@@ -7,6 +7,7 @@ import { contentOf, findOvertaking, hasChangedSettings, podsWith } from './progr
 import { settleRivals } from './rivals.ts';
 import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan } from './types.ts';
 import { findTwoHistories, hasStartableData, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
+import type { RecoveryStepName } from '../step-names.ts';
 
 type Outcome = SetGather | Refusal | SetPlan;
 
@@ -63,9 +64,9 @@ function canBuild(builder: PodFacts, run: PastPodRun): boolean {
   return run.rebuild.source.kind !== 'disk' || !needsNewPvc(builder);
 }
 
-function stepsToRepeat(run: PastPodRun, pods: readonly PodFacts[]): string[] {
+function stepsToRepeat(run: PastPodRun, pods: readonly PodFacts[]): RecoveryStepName[] {
   const isCopied = pods.every((pod) => contentOf(pod, run) === 'new');
-  return [...STOP_STEPS, 'replace-claims', ...(isCopied ? [] : ['copy'])];
+  return [...STOP_STEPS, 'replace-claims', ...(isCopied ? [] : ['copy' as const])];
 }
 
 /** The source stays as it was confirmed. Everything else is checked again. */
@@ -73,7 +74,7 @@ function decideResume(
   { command, surroundings }: SetFacts,
   run: PastPodRun,
   touched: readonly PodFacts[],
-  again: readonly string[],
+  again: readonly RecoveryStepName[],
 ): Outcome {
   if (surroundings === undefined) return { action: 'gather', fact: 'surroundings' };
   const clusters = settleRivals(surroundings, run, command.lost);

@@ -2,6 +2,7 @@
 import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import type { Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild } from '../types.ts';
+import type { RecoveryStepName } from '../step-names.ts';
 
 export interface VolumeData {
   readonly kind: 'data';
@@ -170,7 +171,7 @@ export interface SetResume extends Change {
   /** Those of the journal, and the rivals that the operator declares lost. */
   readonly clusters: readonly OldCluster[];
   /** The finished steps that run again. */
-  readonly again: readonly string[];
+  readonly again: readonly RecoveryStepName[];
 }
 
 export interface SetUndo extends Omit<SetResume, 'action'> {

@@ -1,5 +1,6 @@
 /** Decides `recover --statefulset --undo`. */
 import { Refusal } from '../refusal.ts';
+import type { PodUndoStepName } from '../step-names.ts';
 import { newestBuiltOf, NO_LOSS, undoLossOf } from './loss.ts';
 import { STOP_STEPS, undoStops } from './order.ts';
 import { contentOf, findOvertaking, hasChangedSettings, hasOldDataAside } from './progress.ts';
@@ -32,7 +33,7 @@ export function decideSetUndo({ command, set, journal: run, pods, surroundings, 
   const clusters = startsPods ? settleRivals(surroundings, run, command.lost) : [];
   if (clusters instanceof Refusal) return clusters;
 
-  const again = STOP_STEPS.map((name) => `undo-${name}`);
+  const again = STOP_STEPS.map((name): PodUndoStepName => `undo-${name}`);
   if (run.owesStores === true) again.push('undo-withdraw');
   const plan = { action: 'undo', clusters, touched, cleaned, again } as const;
   const movesData = stops && run.before !== undefined;

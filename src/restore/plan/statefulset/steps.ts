@@ -204,7 +204,7 @@ function controllerNames(gitOps: ReturnType<typeof gitOpsOf>): string {
 }
 
 function pauseGitOps(gitOps: ReturnType<typeof gitOpsOf>): PlanStep {
-  const common = { name: 'pause-gitops', why: 'it would restart the pods during the restore', where: KUBECTL_HOST };
+  const common = { name: 'pause-gitops', why: 'it would restart the pods during the restore', where: KUBECTL_HOST } as const;
   if (gitOps.length > 0)
     return step({
       ...common,
@@ -247,7 +247,7 @@ function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...args: re
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: KUBECTL_HOST,
     answer: `"restored: ${plural(pods.members.length, 'the member', `all ${pods.members.length} members`)} of cluster ..."`,
-  };
+  } as const;
   const job = jobs.find((each) => each.step === 'check');
   if (job === undefined) {
     return step({ ...common, commands: [kubectl(...execArgs(pods, pods.members[0]!.pod.name), 'restore', '--check', ...pods.flags)] });

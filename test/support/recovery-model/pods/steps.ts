@@ -1,7 +1,7 @@
 /** What each step does to a modelled StatefulSet. At each `yield`, clients write, and the command can be killed. */
 import { WardenError } from '../../../../src/errors.ts';
 import { yieldsToQuorum } from '../../../../src/recover/decide/gates.ts';
-import type { RebuildStepName, UndoStepName } from '../../../../src/recover/decide/pods/order.ts';
+import type { PodRebuildStepName, PodUndoStepName } from '../../../../src/recover/decide/step-names.ts';
 import { findRivalAtStart } from '../../../../src/recover/decide/pods/rivals.ts';
 import type { PodFacts, VolumeBefore } from '../../../../src/recover/decide/pods/types.ts';
 import { findOvertaker, needsNewPvc } from '../../../../src/recover/decide/pods/volumes.ts';
@@ -15,7 +15,7 @@ function surprise(message: string): WardenError {
 }
 
 /** @param shown the pods as the screen has shown them */
-export function* runStep(name: RebuildStepName | UndoStepName, world: SetWorld, run: ModelRun, shown: readonly PodFacts[]): Work {
+export function* runStep(name: PodRebuildStepName | PodUndoStepName, world: SetWorld, run: ModelRun, shown: readonly PodFacts[]): Work {
   if (name.endsWith('pause-gitops') && !world.isPaused) {
     run.paused = ['Argo CD'];
     world.isPaused = true;
