@@ -1,10 +1,10 @@
 /** Defines how each platform stops, starts, configures and locates etcd. All manual steps for operators are built from this table. */
-import { command } from '../util/quote.ts';
+import { command, oneLine } from '../util/quote.ts';
 import type { Step } from '../step.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
 import type { NewSetting } from './settings.ts';
 import { kubectlFor } from './statefulset/hosts.ts';
-import { MANIFESTS, POD_LOG, PODS_GONE, stopPods, unparkPods } from './static-pods.ts';
+import { MANIFESTS, POD_LOG, PODS_GONE, RESTART_KUBELET, stopPods, unparkPods } from './static-pods.ts';
 import { startWithTimeout } from './wait-commands.ts';
 
 /** The ways in which etcd can run on a host. */
@@ -158,7 +158,7 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     stop: (pod) => ({ commands: stopPods(pod), answer: PODS_GONE }),
     start: (pod) => unparkPods(pod),
     // A manifest that was moved out stays there, because a recovery may hold it.
-    revive: () => ['systemctl restart kubelet'],
+    revive: () => [RESTART_KUBELET],
     restart: (pod) => [restartPod(pod, [])],
     log: () => POD_LOG,
     change: (settings, { unit = 'etcd' }) => [restartPod(unit, settings)],
@@ -213,3 +213,9 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     files: [{ what: 'the StatefulSet, its Service, Secrets and ConfigMaps', where: 'in Kubernetes, and in Git or the Helm values' }],
   },
 };
+
+/** Returns the commands of the table as one line each, for messages. */
+export function serviceCommands(platform: PlatformName, unit: string): { readonly stop: string; readonly start: string } {
+  const { stop, start } = PLATFORM_TABLE[platform];
+  return { stop: oneLine(stop(unit).commands), start: oneLine(start(unit)) };
+}

@@ -15,6 +15,8 @@ export const HELD = '.held-by-etcd-warden';
 
 export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
+export const RESTART_KUBELET = 'systemctl restart kubelet';
+
 /** The kubelet writes one file per start of the container. */
 export const POD_LOG = 'cat "$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)"';
 
@@ -66,7 +68,7 @@ function endPods(pods: readonly string[], kill: string): string[] {
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
   return [
     ...pods.map((pod) => command('mv', manifestPathOf(pod), heldPathOf(pod))),
-    'systemctl restart kubelet && sleep 3',
+    `${RESTART_KUBELET} && sleep 3`,
     `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
     'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
     `for pid in $pids; do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || ${kill} $pid || true; done`,
@@ -75,7 +77,11 @@ function endPods(pods: readonly string[], kill: string): string[] {
 }
 
 export function unparkPods(...pods: readonly string[]): string[] {
-  return pods.map((pod) => command('mv', heldPathOf(pod), manifestPathOf(pod)));
+  return pods.map((pod) => putManifestBack(heldPathOf(pod), manifestPathOf(pod)));
+}
+
+export function putManifestBack(movedTo: string, manifest: string): string {
+  return command('mv', movedTo, manifest);
 }
 
 export function stopApiServers(): string[] {

@@ -1,11 +1,11 @@
 /** The steps that are left to the operator after a recovery. Pure. */
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
-import { heldPathOf, manifestPathOf } from '../platform/static-pods.ts';
+import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
 import { deleteKeysSteps, etcdctlOnHost } from '../restore/plan/delete-keys.ts';
-import { restartCaches } from '../restore/plan/steps.ts';
+import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
-import { command } from '../util/quote.ts';
+import { command, oneLine } from '../util/quote.ts';
 import { shortList } from '../util/plural.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { locationOf, othersOf } from './decide/members.ts';
@@ -124,15 +124,17 @@ export function evictionTimeOf({ clientsStartedMs }: RebuildJournal, health: Hea
 function evictionSteps(journal: RebuildJournal, health: Health | undefined): Step[] {
   const [nodes, time] = [overdueNodesOf(journal, health), evictionTimeOf(journal, health)];
   if (nodes.length === 0 || time === undefined) return [];
-  const pause = `\`${command('mv', manifestPathOf('kube-controller-manager'), heldPathOf('kube-controller-manager'))}\``;
+  const pause = 'to gain time, keep every controller manager stopped until the nodes report';
+  const pausePod = [
+    `${pause}. To stop it here:\n${oneLine(stopPods('kube-controller-manager'))}`,
+    `to start it again:\n${oneLine(unparkPods('kube-controller-manager'))}`,
+  ];
   return [
     {
       title: `before ${time}: let ${namesText(nodes)} reach this API server`,
       why: 'from then on, Kubernetes can evict the pods of nodes that do not report. Deleting the lost nodes first makes that more likely',
       commands: [],
-      notes: [
-        `to gain time, keep every controller manager stopped until the nodes report${journal.member.pods.length > 0 ? `; here with ${pause}` : ''}`,
-      ],
+      notes: journal.member.pods.length > 0 ? pausePod : [pause],
       decision: true,
     },
   ];
@@ -196,14 +198,14 @@ export function restartSteps(
     decision: true,
   };
   if (!rebuild.kubernetes) return [others];
-  const { title, why, where, commands, notes } = restartCaches({ raised: isBumped ? 'yes' : 'no' }, 'API servers');
+  const { title, why, where, commands } = restartCaches({ raised: isBumped ? 'yes' : 'no' }, 'API servers');
   const caches = {
     title,
     why,
     isRoutine: true,
     where,
     commands,
-    notes: rebuild.source.kind === 'disk' || after === 'undone' ? [] : notes.slice(1),
+    notes: rebuild.source.kind === 'disk' || after === 'undone' ? [] : [NEWER_OBJECTS_NOTE],
   };
   return member?.platform === 'kubeadm' && after === 'recovered' ? [caches] : [others, caches];
 }

@@ -108,7 +108,9 @@ test('a member that is only stopped gets the advice to start it first, and is re
   await backUp(a);
   await a.sh('systemctl stop etcd');
   await untilWritten(victim, b, 'meanwhile');
-  expect(await recover(a, STORE)).toMatch(/note: this host's data is intact.*systemctl start etcd.*replace f1 .*f1 was replaced/);
+  expect(await recover(a, STORE)).toMatch(
+    /note: this host's data is intact.*systemctl start --no-block etcd.*replace f1 .*f1 was replaced/,
+  );
 });
 
 test('intact data is not rebuilt because of a wrong setting', async () => {

@@ -8,6 +8,7 @@ import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { plural } from '../../util/plural.ts';
+import { putManifestBack } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { restartHazards } from '../members/next-restart.ts';
@@ -95,7 +96,7 @@ const held: Rule = ({ instance: { label, manifest = '' }, hold, pod }) => {
     const finish = manualStep('finish the restore plan, or run the interrupted etcd-warden command again, such as `member replace`');
     const back = {
       title: 'or, if its data was not touched, move it back',
-      commands: [command('mv', pod.movedTo, manifest)],
+      commands: [putManifestBack(pod.movedTo, manifest)],
       decision: true,
     };
     return { code: 'etcd-held', message: `the manifest of etcd was moved to ${pod.movedTo} to stop it`, steps: [finish, back] };

@@ -29,7 +29,7 @@ export function startStep({ instance: { platform, unit = 'etcd', label }, proces
     ...(has('unit-disabled') ? [command('systemctl', 'enable', unit)] : []),
     ...(unitState === 'failed' ? [command('systemctl', 'reset-failed', unit)] : []),
   ];
-  const start = isActive ? row.restart(unit) : platform === 'kubeadm' ? ['systemctl restart kubelet'] : row.revive(unit);
+  const start = isActive ? row.restart(unit) : row.revive(unit);
   const title = `${isActive ? 'restart' : 'start'} ${platform === 'kubeadm' ? 'the etcd pod' : label}; it keeps its data`;
   return start.length === 0 ? manualStep(title) : { title, commands: [...before, ...start] };
 }

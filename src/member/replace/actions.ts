@@ -14,6 +14,7 @@ import { moveData } from '../../data-dir/data-dir.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { findStayingNames, neededPathsOf } from '../../data-dir/other-files.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
+import { serviceCommands } from '../../platform/platform-table.ts';
 import { command } from '../../util/quote.ts';
 import { addMember, promoteMember, removeMember } from '../requests.ts';
 import { transferLeadershipFrom } from '../leadership-transfer.ts';
@@ -118,8 +119,11 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
       [
         `${step.startedAsNewCluster === true ? newClusterWarning : ''}on the host of ${name}: stop etcd and make sure that nothing restarts it${data}. For example:`,
         '',
-        '  systemctl stop etcd',
-        '  mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/     # a static pod',
+        '  # a systemd unit',
+        `  ${serviceCommands('systemd', 'etcd').stop}`,
+        '  # or a static pod',
+        `  ${serviceCommands('kubeadm', 'etcd').stop}`,
+        '  # then',
         `  ${moveDataCommand(dataPaths?.dataDir ?? USUAL_DATA_DIR)}`,
       ].join('\n'),
     );

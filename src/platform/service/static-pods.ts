@@ -8,7 +8,6 @@ import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { exists, findWriteObstacle, moveFile } from '../../data-dir/files.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
-import { command } from '../../util/quote.ts';
 import { wait } from '../../util/waiting.ts';
 import { isInOwnNetwork } from '../instances/endpoints.ts';
 import { isSameFile } from '../instances/files.ts';
@@ -16,6 +15,7 @@ import { listRunningInstances } from '../instances/list.ts';
 import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../instances/pods.ts';
 import { listProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
+import { serviceCommands } from '../platform-table.ts';
 import { givenSettings, settingOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
 import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
@@ -181,7 +181,7 @@ export async function stopControlPlane(pods: readonly string[], signal: AbortSig
 
 /** @param dataDir identifies the process; defaults to that of the manifest */
 export function staticPodService(unit: string, dataDir?: string): EtcdService {
-  const [manifest, held] = [manifestPathOf(unit), heldPathOf(unit)];
+  const manifest = manifestPathOf(unit);
   async function launchIn(text: string): Promise<Launch> {
     const [launch, another] = await readPodLaunches(text, '/');
     if (launch !== undefined && another === undefined) return launch;
@@ -209,7 +209,7 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
   const stop = (signal: AbortSignal): Promise<void> => stopPods([unit], () => findPids(signal), ETCD_GRACE_MS, signal);
   return {
     name: `the static pod ${manifest}`,
-    commands: { stop: command('mv', manifest, held), start: command('mv', held, manifest), log: POD_LOG },
+    commands: { ...serviceCommands('kubeadm', unit), log: POD_LOG },
     findObstacle: () => findMoveObstacle(unit),
     isStarted: () => exists(manifest),
     readLaunch,

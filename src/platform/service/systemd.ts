@@ -5,6 +5,7 @@ import { exists, findWriteObstacle, writeEdit } from '../../data-dir/files.ts';
 import { isRoot } from '../../data-dir/owner.ts';
 import { command } from '../../util/quote.ts';
 import { readUnit } from '../instances/units.ts';
+import { serviceCommands } from '../platform-table.ts';
 import { configFileOf } from '../settings.ts';
 import { createDirectories } from '../start/create-directories.ts';
 import { readEtcdVersion } from '../start/facts.ts';
@@ -68,11 +69,7 @@ export function unitService(name: string, environmentFile?: string): EtcdService
 
   return {
     name: unit,
-    commands: {
-      stop: command('systemctl', 'stop', unit),
-      start: command('systemctl', 'start', unit),
-      log: command('journalctl', '-e', '-u', unit),
-    },
+    commands: { ...serviceCommands('systemd', unit), log: command('journalctl', '-e', '-u', unit) },
     async findObstacle(signal) {
       const { RefuseManualStop } = await readProperties(unit, ['RefuseManualStop'], signal);
       if (RefuseManualStop === 'yes') return `${unit} cannot be stopped manually (RefuseManualStop=yes)`;

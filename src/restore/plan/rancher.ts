@@ -14,7 +14,7 @@ import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands
 import { quote } from '../../util/quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import { step } from './step.ts';
-import { restartCaches } from './steps.ts';
+import { restartCaches, restartControllers } from './restart-caches.ts';
 import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
 
 const FIRST_SERVER = 'the first server';
@@ -139,9 +139,7 @@ function restartAgents(caches: PlanStep, { name: platform, kubectl }: Rancher): 
   return {
     ...caches,
     where: 'every agent, then a server that runs an API server',
-    commands: caches.commands.map((line) =>
-      line.startsWith('systemctl') ? startWithTimeout('restart', `${platform}-agent`) : line.replace(/^kubectl/u, kubectl),
-    ),
+    commands: [startWithTimeout('restart', `${platform}-agent`), ...restartControllers(kubectl)],
     notes: [
       ...caches.notes,
       `if a node that was set up after the backup reports "Node password rejected", run ${kubectl} -n kube-system delete secret NODE.node-password.${platform}, and restart the node's agent`,

@@ -5,12 +5,15 @@
 import { majority } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
+import { oneLine } from '../../util/quote.ts';
 import { settingsToChange } from './changed-settings.ts';
 import { kubeadmConfigReminders } from './configure.ts';
 import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { planRestore } from './plan.ts';
+import { restartControllers } from './restart-caches.ts';
 import { certificateNotes, hasApiServers, manualStartOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -74,7 +77,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
 
 /** The commands for static pods only make sense together, so they are pasted as one. */
 function asOne(commands: readonly string[]): string[] {
-  return commands.length === 0 ? [] : [commands.join('; ')];
+  return commands.length === 0 ? [] : [oneLine(commands)];
 }
 
 function stop({ input, planned }: Remaining): Step[] {
@@ -147,10 +150,10 @@ function startKubernetes({ input, planned }: Remaining): Step[] {
       ? { title: 'Start the API servers, controller managers and schedulers', commands: [] }
       : { title: 'Only if that has succeeded, start the control plane', commands: asOne(clients.commands), notes: clients.notes };
   if (caches === undefined) return [startApiServers];
-  const [restartKubelet = '', ...rollouts] = caches.commands;
+  const restarts = [RESTART_KUBELET, oneLine(restartControllers('kubectl'))];
   return [
     startApiServers,
-    { title: "Restart every node's kubelet, then controllers and network plugins", commands: [restartKubelet, ...asOne(rollouts)] },
+    { title: "Restart every node's kubelet, then controllers and network plugins", commands: restarts },
     { title: 'Find volumes and nodes newer than this data: Kubernetes has lost them', commands: [] },
   ];
 }

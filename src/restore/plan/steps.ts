@@ -10,6 +10,7 @@ import { restoreArgv, STAGING_REMOVAL_NOTE } from './commands.ts';
 import { configureSteps, isInContainer } from './configure.ts';
 import { ADD_CERTIFICATES_NOTE, credentialsIn, deleteKeysSteps, type Etcdctl, etcdctlOnHost } from './delete-keys.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
+import { restartCaches } from './restart-caches.ts';
 import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
@@ -309,28 +310,6 @@ function startClients(input: PlanInput): PlanStep {
     commands: startApiServers(pods),
     answer: pods.includes('kube-apiserver') ? '"ok"' : undefined,
     notes: others.length === 0 ? [] : [`start ${others.join(', ')} in the way that you stopped them, or as your plan says`],
-  });
-}
-
-/** @param restarted the processes that an earlier step has already restarted */
-export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, restarted: 'API servers' | 'servers'): PlanStep {
-  return step({
-    name: 'restart-caches',
-    title: 'restart the clients that cache revisions',
-    why:
-      raised === 'yes'
-        ? 'most clients detect that their revisions are compacted, but some caches do not use watches'
-        : 'otherwise they would keep their stale state and miss the restored data',
-    where: 'every node, then any host with kubectl',
-    commands: [
-      'systemctl restart kubelet',
-      'kubectl -n kube-system rollout restart daemonset',
-      'kubectl -n kube-system rollout restart deployment',
-    ],
-    notes: [
-      `kube-controller-manager and kube-scheduler were restarted with the ${restarted}; restart network plugins and operators in other namespaces in the same way`,
-      'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them',
-    ],
   });
 }
 

@@ -8,7 +8,7 @@ import { WHERE_PHRASES } from '../../../step.ts';
 import { plural } from '../../../util/plural.ts';
 import { deleteKeysSteps } from '../delete-keys.ts';
 import { step } from '../step.ts';
-import { restartCaches } from '../steps.ts';
+import { restartCaches } from '../restart-caches.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
 import { etcdctlInPod } from './etcdctl.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
