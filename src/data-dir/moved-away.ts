@@ -1,9 +1,18 @@
 /** Matches names such as `etcd.before-restore-20261123T010203Z` and `member.replaced-20261123T010203Z-2`. */
-const MOVED_AWAY = /\.(?:before-restore|replaced|rolled-back)-\d{8}T\d{6,9}Z(?:-\d+)?$/;
+const MOVED_AWAY = /\.(before-restore|replaced|rolled-back)-\d{8}T\d{6,9}Z(?:-\d+)?$/;
 
 /** Whether a restore, a member replacement or a rollback of either gave this name to data. */
 export function isMovedAway(name: string): boolean {
   return MOVED_AWAY.test(name);
+}
+
+/** `before-restore`: by a restore or a rebuild. `replaced`: by a join or a member replacement. `rolled-back`: by a rollback or an undo. */
+export type MoveReason = 'before-restore' | 'replaced' | 'rolled-back';
+
+export function moveReasonOf(name: string): MoveReason {
+  const reason = MOVED_AWAY.exec(name)?.[1];
+  if (reason === undefined) throw new TypeError(`${name} is not the name of data that was moved away`);
+  return reason as MoveReason;
 }
 
 /** Returns the time in such a name, for example `20261123T010203Z`. It is sortable and has no colons, as in backup IDs. */

@@ -5,7 +5,7 @@ import type { DataPaths } from './data-dir.ts';
 import { exists } from './files.ts';
 import { isMemberDirectory } from './member-directory.ts';
 import { isWithin } from '../util/mounts.ts';
-import { isMovedAway } from './moved-away.ts';
+import { isMovedAway, moveReasonOf } from './moved-away.ts';
 import { resolveLinks } from './paths.ts';
 
 /** Includes what an undo has moved. Returns the oldest first. */
@@ -30,6 +30,17 @@ export async function locateSetAside(
   const inside = join(dataDir, relative(origin, member.walDir));
   if (isWithin(member.walDir, origin) && (await exists(inside))) return { dataDir, walDir: inside };
   return { dataDir, walDir: choose(movedWals) ?? member.walDir };
+}
+
+/** Returns every data directory that was moved aside, with the WAL that was moved for the same reason and at the same time. */
+export async function locateAllSetAside(member: DataPaths): Promise<DataPaths[]> {
+  const found: DataPaths[] = [];
+  for (const path of await listSetAside(member.dataDir)) {
+    const isSameMove = (other: string): boolean => moveReasonOf(other) === moveReasonOf(path) && stampIn(other) === stampIn(path);
+    const moved = await locateSetAside(member, (paths) => paths.find(isSameMove));
+    if (moved?.dataDir === path) found.push(moved);
+  }
+  return found;
 }
 
 /** Returns the time in the name of data that was moved aside. */

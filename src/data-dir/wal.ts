@@ -160,12 +160,29 @@ export const WAL_HEAD_BYTES = 4096;
  * @param head the start of a `*.wal` file
  */
 export async function identityIn(head: Buffer): Promise<Identity> {
-  const file = { size: head.length, read: (at: number, length: number) => Promise.resolve(head.subarray(at, at + length)) };
   let ids: ReadonlyMap<number, bigint> | undefined;
-  const { flaw } = await readLogFile(file, { before: undefined, isLast: true }, ({ type, data }) => {
+  const { flaw } = await readLogHead(head, ({ type, data }) => {
     if (type === METADATA) ids ??= numbersIn(data);
   });
   const [memberId, clusterId] = [ids?.get(1), ids?.get(2)];
   if (memberId !== undefined && clusterId !== undefined) return { kind: 'known', memberId, clusterId };
   return { kind: 'unknown', reason: `its first records do not identify the member${flaw === undefined ? '' : `: ${flaw.message}`}` };
+}
+
+/**
+ * A restore ends the log with a snapshot record of term 1. etcd appends to it at the first election, before any write.
+ * @param head the start of the only `*.wal` file
+ */
+export async function endsAsRestored(head: Buffer): Promise<boolean> {
+  let lastSnapshotTerm: bigint | undefined;
+  const { flaw, end } = await readLogHead(head, ({ type, data }) => {
+    lastSnapshotTerm = type === SNAPSHOT ? numbersIn(data)?.get(2) : undefined;
+  });
+  const isWholeLog = flaw === undefined && end < head.length;
+  return isWholeLog && lastSnapshotTerm === 1n;
+}
+
+function readLogHead(head: Buffer, onRecord: (record: LogRecord) => void): Promise<ReadFile> {
+  const file = { size: head.length, read: (at: number, length: number) => Promise.resolve(head.subarray(at, at + length)) };
+  return readLogFile(file, { before: undefined, isLast: true }, onRecord);
 }

@@ -10,7 +10,7 @@ import type { RestoreRecord } from '../format/types.ts';
 import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../data-dir/files.ts';
 import { stampOf } from '../data-dir/moved-away.ts';
 import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
-import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
+import { JOURNAL_DIRECTORY, journalPathOf, readJournalFile, RETIRED_JOURNAL } from '../platform/attempts/journals.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 import { isErrno } from '../util/errno.ts';
@@ -88,10 +88,6 @@ export function withMode(stored: SavedJournal | Omit<RebuildJournal, 'mode'> | O
 
 type Owner = Pick<LocalMember, 'platform' | 'unit'>;
 
-function pathOf({ platform, unit }: Owner): string {
-  return join(JOURNAL_DIRECTORY, `${platform}-${encodeURIComponent(unit)}.json`);
-}
-
 /** Returns the directory with the originals of the files that this recovery has changed. */
 export function copiesDirectoryOf({ stamp }: Journal): string {
   return join(JOURNAL_DIRECTORY, stamp);
@@ -99,10 +95,10 @@ export function copiesDirectoryOf({ stamp }: Journal): string {
 
 /** @throws WardenError `disk-failed`, `newer-schema` */
 export async function readJournal(owner: Owner): Promise<SavedJournal | undefined> {
-  const path = pathOf(owner);
+  const path = journalPathOf(owner);
   let journal: Parameters<typeof withMode>[0];
   try {
-    journal = JSON.parse(await readFile(path, 'utf8')) as typeof journal;
+    journal = (await readJournalFile(path)) as typeof journal;
   } catch (error) {
     if (isErrno(error, 'ENOENT')) return undefined;
     throw new WardenError('disk-failed', `cannot read the record of an earlier recovery, ${path}: ${asError(error).message}`, {
@@ -118,14 +114,14 @@ export async function readJournal(owner: Owner): Promise<SavedJournal | undefine
 
 export async function saveJournal(journal: Journal): Promise<void> {
   if (journal.mode === 'repair') return;
-  await writeDurably(pathOf(journal.member), JSON.stringify(journal, undefined, 2), 0o600);
+  await writeDurably(journalPathOf(journal.member), JSON.stringify(journal, undefined, 2), 0o600);
 }
 
 /** The journal of a recovery that changed something stays, next to its copies. */
 export async function retireJournal(journal: Journal): Promise<void> {
   if (journal.done.length > 0)
-    await writeDurably(join(copiesDirectoryOf(journal), 'journal.json'), JSON.stringify(journal, undefined, 2), 0o600);
-  await rm(pathOf(journal.member), { force: true });
+    await writeDurably(join(copiesDirectoryOf(journal), RETIRED_JOURNAL), JSON.stringify(journal, undefined, 2), 0o600);
+  await rm(journalPathOf(journal.member), { force: true });
 }
 
 /** Call this before a file is changed or created, so that `--undo` can take that back. */

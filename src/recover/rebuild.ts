@@ -1,15 +1,11 @@
 /** The steps that turn this host into a new cluster of one member. */
-import { readFile } from 'node:fs/promises';
 import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { decodeRestoreRecord } from '../format/restore-record.ts';
 import type { RestoreRecord } from '../format/types.ts';
-import { hasData } from '../data-dir/data-dir.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
-import { readIdentity } from '../platform/instances/list.ts';
+import { readAttempts } from '../platform/attempts/read.ts';
 import { checkRestored } from '../restore/check/check.ts';
-import { resolveLocation } from '../restore/build/directory/location.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
@@ -126,9 +122,9 @@ export async function buildMember(
   const warnings: string[] = [];
   let record: RestoreRecord;
   let leftOutKeys = 0;
-  if ((await readIdentity(member))?.clusterId === journal.successor && (await hasData(member.dataDir))) {
-    const { recordPath } = await resolveLocation({ ...member, member: member.name });
-    record = decodeRestoreRecord(await readFile(recordPath));
+  const { current } = await readAttempts(member);
+  if (current?.record !== undefined && current.clusterId === journal.successor) {
+    record = current.record;
   } else {
     // A killed run may have moved the source aside already.
     await putOldDataBack(journal);

@@ -7,7 +7,7 @@ import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } fro
 import { checkRestored } from '../../restore/check/check.ts';
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
 import { checkQuotas } from '../../restore/check/quota.ts';
-import { findRecordFile } from '../../restore/check/record-file.ts';
+import { findRecordFile } from '../../platform/attempts/records.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { plural } from '../../util/plural.ts';
 import { durationOption } from '../options.ts';

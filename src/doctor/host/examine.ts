@@ -9,7 +9,7 @@ import { exists } from '../../platform/instances/files.ts';
 import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
-import { readOpenJournals } from '../../platform/recovery-journal.ts';
+import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';

@@ -4,7 +4,7 @@ import { probePort } from '../../etcd/cluster/port-state.ts';
 import { listNames } from '../../platform/instances/files.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { HELD, MANIFESTS } from '../../platform/static-pods.ts';
-import type { OpenJournal } from '../../platform/recovery-journal.ts';
+import type { OpenJournal } from '../../platform/attempts/journals.ts';
 import type { Finding } from '../types.ts';
 import { hasChangedHost, tracedFinding, unfinishedFinding } from './unfinished.ts';
 

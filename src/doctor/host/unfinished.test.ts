@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import type { OpenJournal } from '../../platform/recovery-journal.ts';
+import type { OpenJournal } from '../../platform/attempts/journals.ts';
 import { hasChangedHost, unfinishedFinding } from './unfinished.ts';
 
 const journalWith = (part: Partial<OpenJournal>): OpenJournal => ({
   stamp: '20261226T121041Z',
   state: 'running',
   done: ['stop-others', 'stop-etcd'],
-  member: { platform: 'systemd', unit: 'etcd', name: 'm1', peerUrls: [], localUrl: '', clientUrl: '' },
+  member: { platform: 'systemd', unit: 'etcd', name: 'm1', dataDir: '', peerUrls: [], localUrl: '', clientUrl: '' },
   rebuild: { named: '' },
   isLocked: false,
   ...part,

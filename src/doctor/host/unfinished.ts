@@ -1,5 +1,5 @@
 /** Decides whether a recovery on this host is unfinished, and names the ways out. Pure. */
-import type { OpenJournal } from '../../platform/recovery-journal.ts';
+import type { OpenJournal } from '../../platform/attempts/journals.ts';
 import type { Step } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';

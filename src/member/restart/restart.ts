@@ -12,7 +12,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { writeEdit } from '../../data-dir/files.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { readOpenJournals } from '../../platform/recovery-journal.ts';
+import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { withChange } from '../../platform/service/edited-launch.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';

@@ -1,9 +1,8 @@
 /** Between two runs, an operator may have started the new member, or restored other data. A journal does not show that. */
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
-import { hasData } from '../../data-dir/data-dir.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
-import { readIdentity } from '../../platform/instances/list.ts';
+import { readAttempts } from '../../platform/attempts/read.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
 import type { RecoverContext } from '../context.ts';
@@ -29,8 +28,9 @@ export async function readUnexpectedData(journal: SavedJournal, context: Recover
 /** `old`: the directory has the data that the run found, or none. */
 async function identifyContent(journal: SavedJournal): Promise<'old' | 'new' | 'foreign'> {
   const { member, successor } = journal;
-  if (!(await hasData(member.dataDir))) return 'old';
-  if (successor !== undefined && (await readIdentity(member))?.clusterId === successor) return 'new';
+  const { current } = await readAttempts(member);
+  if (current === undefined) return 'old';
+  if (successor !== undefined && current.clusterId === successor) return 'new';
   return member.hasData && (await locateOldData(journal)) === undefined ? 'old' : 'foreign';
 }
 

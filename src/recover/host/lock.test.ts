@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { errorDetails } from '../../errors.ts';
-import { readOpenJournals } from '../../platform/recovery-journal.ts';
+import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { withHostLock } from './lock.ts';
 
 const MEMBER = { platform: 'systemd', unit: 'etcd.service' } as const;

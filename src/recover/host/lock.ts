@@ -9,7 +9,7 @@ import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { isSocketListening, JOURNAL_DIRECTORY } from '../../platform/recovery-journal.ts';
+import { isSocketListening, JOURNAL_DIRECTORY } from '../../platform/attempts/journals.ts';
 import { isErrno } from '../../util/errno.ts';
 import type { LocalMember } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** The command that saves the writes which only moved data has. */
 import type { DataPaths } from '../../data-dir/data-dir.ts';
-import { locateSetAside } from '../../data-dir/set-aside.ts';
+import { readAttempts } from '../../platform/attempts/read.ts';
 import type { GivenUp, LossAccount } from './account/types.ts';
 import { command } from '../../util/quote.ts';
 
@@ -20,7 +20,8 @@ export async function findRestoreSaveWarnings(replaced: readonly DataPaths[], lo
   if (loss === null) return [];
   const warnings: string[] = [];
   for (const paths of replaced) {
-    const moved = await locateSetAside(paths, (oldestFirst) => oldestFirst.findLast((path) => path.includes('.before-restore-')));
+    const { setAside } = await readAttempts(paths);
+    const moved = setAside.findLast(({ reason }) => reason === 'before-restore');
     const givenUp = loss.givenUp.filter(({ name }) => name === paths.dataDir);
     warnings.push(...saveWarningsOf(givenUp, moved, 'the restored data'));
   }

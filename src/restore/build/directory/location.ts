@@ -12,6 +12,7 @@ import { isMovedAway } from '../../../data-dir/moved-away.ts';
 import { isWithin, mountIn, readMounts, type Mount } from '../../../util/mounts.ts';
 import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
 import { command } from '../../../util/quote.ts';
+import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
 import type { BuildTarget } from '../types.ts';
 import { isErrno } from '../../../util/errno.ts';
 
@@ -45,7 +46,6 @@ export interface TargetLocation {
   readonly recordPath: string;
 }
 
-export const RECORD_SUFFIX = '.restore.json';
 /** The suffix of a directory that was moved away. A timestamp follows it. */
 export const KEPT_SUFFIX = '.before-restore-';
 /** Keeps etcd from starting on an incomplete WAL directory, see publish.ts. */

@@ -3,9 +3,13 @@ import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { succeeds } from '../util/waiting.ts';
+import { resolveLinks } from '../../data-dir/paths.ts';
+import { listNames } from '../../data-dir/set-aside.ts';
+import { succeeds } from '../../util/waiting.ts';
 
 export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
+/** The name of a journal that a later run has replaced, in the directory of its stamp. */
+export const RETIRED_JOURNAL = 'journal.json';
 
 /** The fields that every release writes. */
 export interface JournalHead {
@@ -13,10 +17,13 @@ export interface JournalHead {
   readonly state: 'running' | 'finished' | 'undoing' | 'undone';
   readonly done: readonly string[];
   readonly wasStopped?: boolean;
+  /** The ID of the new cluster. It is set before any data is moved. */
+  readonly successor?: string;
   readonly member: {
     readonly platform: string;
     readonly unit: string;
     readonly name: string;
+    readonly dataDir: string;
     readonly peerUrls: readonly string[];
     readonly localUrl: string;
     readonly clientUrl: string;
@@ -48,15 +55,50 @@ export async function readOpenJournals(directory = JOURNAL_DIRECTORY): Promise<O
   for (const path of names.filter((name) => name.endsWith('.json')).map((name) => join(directory, name))) {
     const head = await readHead(path);
     if (head === undefined) unreadable.push(path);
-    else if (head.state === 'running' || head.state === 'undoing')
-      open.push({ ...head, isLocked: await isSocketListening(path.replace(/\.json$/, '.lock')) });
+    else if (isOpen(head)) open.push(await withLockState(head, path));
   }
   return { open, unreadable };
 }
 
+/** Returns the journals of one data directory, including the retired ones. Never rejects. */
+export async function readJournalsOf(
+  dataDir: string,
+  directory = JOURNAL_DIRECTORY,
+): Promise<{ readonly all: readonly JournalHead[]; readonly unfinished: OpenJournal | undefined }> {
+  const real = await resolveLinks(dataDir);
+  const all: JournalHead[] = [];
+  let unfinished: OpenJournal | undefined;
+  for (const name of await listNames(directory)) {
+    const isRetired = !name.endsWith('.json');
+    const path = isRetired ? join(directory, name, RETIRED_JOURNAL) : join(directory, name);
+    const head = await readHead(path);
+    if (typeof head?.member.dataDir !== 'string' || (await resolveLinks(head.member.dataDir)) !== real) continue;
+    all.push(head);
+    if (!isRetired && isOpen(head)) unfinished = await withLockState(head, path);
+  }
+  return { all, unfinished };
+}
+
+export function journalPathOf({ platform, unit }: Pick<JournalHead['member'], 'platform' | 'unit'>): string {
+  return join(JOURNAL_DIRECTORY, `${platform}-${encodeURIComponent(unit)}.json`);
+}
+
+/** @throws if the file cannot be read, or is not JSON */
+export async function readJournalFile(path: string): Promise<unknown> {
+  return JSON.parse(await readFile(path, 'utf8'));
+}
+
+function isOpen({ state }: JournalHead): boolean {
+  return state === 'running' || state === 'undoing';
+}
+
+async function withLockState(head: JournalHead, path: string): Promise<OpenJournal> {
+  return { ...head, isLocked: await isSocketListening(path.replace(/\.json$/, '.lock')) };
+}
+
 async function readHead(path: string): Promise<JournalHead | undefined> {
   try {
-    const head = JSON.parse(await readFile(path, 'utf8')) as JournalHead;
+    const head = (await readJournalFile(path)) as JournalHead;
     return Array.isArray(head.done) && Array.isArray(head.member.peerUrls) ? head : undefined;
   } catch {
     return undefined;

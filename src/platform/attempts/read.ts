@@ -1,0 +1,86 @@
+/**
+ * Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing.
+ *
+ * After a `recover`, and then a `restore` whose member was never started:
+ *
+ *     etcd.before-restore-T1   the original data
+ *     etcd.before-restore-T2   built by `recover`; etcd has run on it
+ *     etcd                     built by `restore`; etcd has not run on it
+ *
+ * A rollback moves only data. Records and journals are therefore matched to data by its cluster ID, not by their names.
+ */
+import { join } from 'node:path';
+import { type DataPaths, hasData, readWalIdentity, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { readFileHead } from '../../data-dir/files.ts';
+import { isMemberDirectory } from '../../data-dir/member-directory.ts';
+import { type MoveReason, moveReasonOf } from '../../data-dir/moved-away.ts';
+import { listNames, locateAllSetAside, stampIn } from '../../data-dir/set-aside.ts';
+import { endsAsRestored } from '../../data-dir/wal.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { RestoreRecord } from '../../format/types.ts';
+import { type JournalHead, type OpenJournal, readJournalsOf } from './journals.ts';
+import { readRecords } from './records.ts';
+
+/** More than a restore writes to the WAL. */
+const RESTORED_WAL_BYTES = 65_536;
+
+/** Data that is in the directory, or was in it. */
+export interface DataVersion extends DataPaths {
+  /** In hex. Undefined if its WAL cannot be read. */
+  readonly clusterId: string | undefined;
+  /** `recover` includes a join. Undefined for the original data. */
+  readonly builtBy: 'restore' | 'recover' | undefined;
+  readonly record: RestoreRecord | undefined;
+  /** False only if etcd-warden built the data, and its WAL shows that etcd has written nothing since. */
+  readonly hasRun: boolean;
+}
+
+/** On a mount point, `dataDir` is the renamed `member` directory. */
+export interface SetAsideData extends DataVersion {
+  readonly reason: MoveReason;
+  /** The time in its name. */
+  readonly stamp: string;
+}
+
+export interface Attempts {
+  /** Undefined if the directory has no data. */
+  readonly current: DataVersion | undefined;
+  /** The oldest comes first. */
+  readonly setAside: readonly SetAsideData[];
+  /** The recovery, join or undo that has not ended. Only root can see it. */
+  readonly unfinished: OpenJournal | undefined;
+}
+
+/** What this user cannot read counts as absent. */
+export async function readAttempts({ dataDir, walDir }: DataPaths, journalDirectory?: string): Promise<Attempts> {
+  const paths = { dataDir, walDir };
+  const records = await readRecords(dataDir);
+  const { all, unfinished } = await readJournalsOf(dataDir, journalDirectory);
+  const setAside: SetAsideData[] = [];
+  for (const moved of await locateAllSetAside(paths)) {
+    const version = await readVersion(moved, records, all);
+    setAside.push({ ...version, reason: moveReasonOf(moved.dataDir), stamp: stampIn(moved.dataDir) });
+  }
+  const isPresent = await hasData(dataDir).catch(() => false);
+  return { current: isPresent ? await readVersion(paths, records, all) : undefined, setAside, unfinished };
+}
+
+async function readVersion(paths: DataPaths, records: readonly RestoreRecord[], journals: readonly JournalHead[]): Promise<DataVersion> {
+  const hasWalInside = paths.walDir === undefined && (await isMemberDirectory(paths.dataDir));
+  const walDir = hasWalInside ? join(paths.dataDir, 'wal') : walDirectoryOf(paths);
+  const identity = await readWalIdentity({ ...paths, walDir }).catch(() => undefined);
+  if (identity?.kind !== 'known') return { ...paths, clusterId: undefined, builtBy: undefined, record: undefined, hasRun: true };
+
+  const clusterId = hex(identity.clusterId);
+  const record = records.findLast((each) => each.clusterId === clusterId);
+  const isRecovered = journals.some(({ successor }) => successor === clusterId);
+  const builtBy = isRecovered ? 'recover' : record && 'restore';
+  const isUnused = builtBy !== undefined && (await isWalAsRestored(walDir));
+  return { ...paths, clusterId, builtBy, record, hasRun: !isUnused };
+}
+
+async function isWalAsRestored(walDir: string): Promise<boolean> {
+  const [only, ...later] = (await listNames(walDir)).filter((name) => /^[\da-f-]+\.wal$/.test(name));
+  if (only === undefined || later.length > 0) return false;
+  return readFileHead(join(walDir, only), RESTORED_WAL_BYTES).then(endsAsRestored, () => false);
+}
