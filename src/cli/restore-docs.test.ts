@@ -62,7 +62,7 @@ describe('the commands of a plan', () => {
         ...members.flatMap(({ restore, etcdutl }) => [restore, ...(etcdutl.possible ? etcdutl.commands : [])]),
       ]);
     const own = new Set(
-      lines.flatMap((line) => /(etcd-warden .*?)(?:\)$| \| |$)/u.exec(line.startsWith('etcd --') ? '' : line)?.[1] ?? []),
+      lines.flatMap((line) => /(etcd-warden .*?)(?:\)$| [|>] |$)/u.exec(line.startsWith('etcd --') ? '' : line)?.[1] ?? []),
     );
     const run = [...own].filter((line) => /^etcd-warden (?:restore|export) /u.test(line));
     expect(run.length).toBeGreaterThan(10);
@@ -77,7 +77,7 @@ describe('the pages about restores and platforms', () => {
     const options = Object.values(OPTIONS).flatMap((all) =>
       all.flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`, `--no-${flag}`])),
     );
-    // These flags belong to etcd, etcdutl, RKE2, kubectl and systemctl.
+    // These flags belong to etcd, etcdutl, RKE2, kubectl, systemctl and chown.
     const foreign = [
       '--force-new-cluster',
       '--listen-peer-urls',
@@ -91,6 +91,7 @@ describe('the pages about restores and platforms', () => {
       '--etcd-servers',
       '--token',
       '--no-block',
+      '--reference',
       '--force',
     ];
     const known = new Set([...own, ...options, ...foreign, '--from', '--cluster', '--config', '--identity-file', '--json']);

@@ -113,7 +113,7 @@ async function planAddition(
     (one) => (one.name === name || one.name === '') && one.peerUrls.toSorted().join() === peerUrls.toSorted().join(),
   );
   if (member === undefined) {
-    const busy = await probePeers([{ name, peerUrls, id: 0n }], access.tls, { signal, timeoutMs: PEER_PROBE_TIMEOUT_MS });
+    const busy = await probePeers([{ name, peerUrls }], access.tls, { signal, timeoutMs: PEER_PROBE_TIMEOUT_MS });
     const probedChange = { ...change, busy };
     // etcd assigns the ID, and no setting contains it.
     const start = joinSettings(name, 0n, [...view.members, { id: 0n, name, peerUrls, clientUrls: [], learner }]);

@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { refused, type WardenError } from '../errors.ts';
-import { resolvesToThisHost } from '../etcd/cluster/address-probes.ts';
+import { type MemberAddresses, resolvesToThisHost } from '../etcd/cluster/address-probes.ts';
 import { hex } from '../etcd/ids.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { isSameFile } from '../platform/instances/files.ts';
@@ -112,7 +112,7 @@ function directoriesOf(name: string, options: LocationOptions, platform: Detecte
 }
 
 /** If the peer URLs of a member have changed, its old client URLs are no longer valid either. */
-function oldClientUrlsOf(name: string, peerUrls: readonly string[], oldMembers: readonly StoredMember[]): readonly string[] | undefined {
+function oldClientUrlsOf(name: string, peerUrls: readonly string[], oldMembers: readonly MemberAddresses[]): readonly string[] | undefined {
   return oldMembers.find((old) => old.name === name && haveSameUrls(old.peerUrls, peerUrls))?.clientUrls;
 }
 
@@ -147,22 +147,28 @@ function haveSameUrls(some: readonly string[], others: readonly string[]): boole
   return some.toSorted().join(',') === others.toSorted().join(',');
 }
 
-/**
- * Describes all members of the new cluster, including those on other hosts.
- * @param names the members that are restored on this host
- */
+interface MemberFacts {
+  /** The members that are restored on this host. */
+  readonly names: readonly string[];
+  readonly oldMembers: readonly MemberAddresses[];
+  /** A member of the original may have the same name, so only an address shows that a member is on this host. */
+  readonly isNewClone: boolean;
+}
+
+/** Describes all members of the new cluster, including those on other hosts. */
 export function planTargets(
   { platform, targetsOf }: Locations,
   initialCluster: ReadonlyMap<string, readonly string[]>,
-  { names, oldMembers }: { readonly names: readonly string[]; readonly oldMembers: readonly StoredMember[] },
+  { names, oldMembers, isNewClone }: MemberFacts,
   signal: AbortSignal,
 ): Promise<PlannedTarget[]> {
   return Promise.all(
     [...initialCluster].map(async ([member, urls]) => {
       const target = targetsOf([member])[0]!;
-      const own = platform.local?.find((each) => each.member === member);
-      const here =
-        names.includes(member) || own !== undefined || (await resolvesToThisHost(urls[0]!, { signal, timeoutMs: DNS_TIMEOUT_MS }));
+      const namesake = platform.local?.find((each) => each.member === member);
+      const isNamedHere = names.includes(member) || (namesake !== undefined && !isNewClone);
+      const here = isNamedHere || (await resolvesToThisHost(urls[0]!, { signal, timeoutMs: DNS_TIMEOUT_MS }));
+      const own = here ? namesake : undefined;
       // Under any name, a single member takes the place of this host's etcd, whose clients must still reach it.
       const isSuccessor = here && initialCluster.size === 1 && platform.local?.length === 1;
       const clients = isSuccessor ? platform.clients : own?.clients;
@@ -176,6 +182,7 @@ export function planTargets(
         here,
         clientUrls: clientUrls?.length === 0 ? undefined : clientUrls,
         ...(kept !== undefined && kept.listenClientUrls.length > 0 && { listenClientUrls: kept.listenClientUrls }),
+        ...(hasNewAddress && clients !== undefined && { formerListenClientUrls: clients.listenClientUrls }),
         occupied: here ? await isOccupied(target.dataDir) : undefined,
         ...(await compareDirectories(target, { ...setup, ...setup.doubted })),
       };

@@ -140,7 +140,7 @@ describe('probing', () => {
   }
 
   async function probe(url: string, timeoutMs = 10_000): Promise<PeerObservation | undefined> {
-    const [observation] = await probePeers([{ name: 'm1', peerUrls: [url], id: 1n }], undefined, { signal, timeoutMs });
+    const [observation] = await probePeers([{ name: 'm1', peerUrls: [url] }], undefined, { signal, timeoutMs });
     return observation;
   }
 

@@ -46,7 +46,7 @@ export interface RunningMembers {
 }
 
 /** The timeout is short because the old cluster is usually down and no member responds. */
-const PROBE_TIMEOUT_MS = 2_500;
+export const PROBE_TIMEOUT_MS = 2_500;
 
 export interface RunningCheck extends RunningMembersVerdict {
   readonly found: RunningMembers;

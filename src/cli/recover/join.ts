@@ -13,11 +13,11 @@ export async function join(call: Call, decision: JoinDecision, host: string): Pr
   const screen = joinScreen(call, decision, prepared);
   const answer = await confirmScreen(call, screen, { what: `stop ${memberText(member.name)} and join it to the recovered cluster` });
   if (answer.kind === 'dry-run') return answer.result;
-  const { journal, outcome, loss, kept, health } = await prepared.run();
+  const { journal, outcome, loss, kept, health, next } = await prepared.run();
   return resultOf(call, { ...screen, loss }, outcome, {
     summary: `JOINED: ${memberText(member.name)} is a voter of cluster ${journal.successor}.`,
     details: healthText(health, []),
-    next: [],
+    next,
     later: [],
     kept,
     cleanUp: cleanUpSteps(journal, kept),

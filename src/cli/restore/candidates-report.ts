@@ -18,17 +18,27 @@ import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 import { narrow } from './plan-text.ts';
 
+export interface ReportedSources extends RankedSources {
+  /** The command that plans a restore of the newest backup. Set if newer data was chosen. */
+  readonly backupPlan?: string;
+}
+
+/** Ends a plan, because a terminal shows only its last lines. */
+export function notRolledBackText({ best, backupPlan }: ReportedSources): Text {
+  if (best === undefined || backupPlan === undefined) return undefined;
+  const fact = `THIS PLAN DOES NOT ROLL BACK to the backup. No quorum was found, so it uses the newest data (${candidateText(best)}). Keys that were deleted by accident stay deleted. To restore the backup instead, follow this plan:`;
+  return ['', narrow(fact), '', verbatim(`    ${backupPlan}`)];
+}
+
 /**
  * @param warden builds a command that reads the same stores
  * @param hasDisks whether members have disks on other hosts
  */
 export function candidatesText(
-  { sources, why, open, best, unknown }: RankedSources,
+  { sources, why, open, unknown, backupPlan }: ReportedSources,
   warden: (...args: readonly string[]) => string,
   hasDisks = true,
 ): Text {
-  const backup = sources.find(({ kind }) => kind === 'backup');
-  const isMember = best?.kind === 'member' || best?.kind === 'disk';
   const otherCheck = hasDisks ? 'compare its disk as shown below' : `check with \`${warden('status')}\``;
   return [
     `This plan uses the newest data that was found: ${why}.`,
@@ -51,13 +61,12 @@ export function candidatesText(
       sources,
     ),
     '',
-    isMember &&
-      backup !== undefined && [
-        'To roll back to the backup deliberately, for example because the newest data is wrong:',
-        '',
-        verbatim(`    ${warden('restore', backup.name, '--plan')}`),
-        '',
-      ],
+    backupPlan !== undefined && [
+      'To roll back to the backup deliberately, for example because the newest data is wrong:',
+      '',
+      verbatim(`    ${backupPlan}`),
+      '',
+    ],
     hasDisks && [
       'Disks on other hosts are not in this table. Run this command on each host, even while etcd is running. It prints a `--survivor ...` option: add it to the command that printed this plan. Change the data directory if etcd uses a different one on that host:',
       '',
@@ -68,7 +77,11 @@ export function candidatesText(
 }
 
 /** The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk. */
-export function planOnOtherHost(ranked: RankedSources, source: DataSource, warden: (...args: readonly string[]) => string): CommandResult {
+export function planOnOtherHost(
+  ranked: ReportedSources,
+  source: DataSource,
+  warden: (...args: readonly string[]) => string,
+): CommandResult {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
   const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
@@ -98,7 +111,7 @@ export function planOnOtherHost(ranked: RankedSources, source: DataSource, warde
   ];
   return {
     json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
+    text: narrow([candidatesText(ranked, warden), stepsText(steps), notRolledBackText(ranked)]),
   };
 }
 
@@ -106,7 +119,7 @@ export function planOnOtherHost(ranked: RankedSources, source: DataSource, warde
  * Plans a backup first, because only a backup can copy the data of one pod to the other volumes.
  * @param replanCommand the command that makes a new plan from that backup
  */
-export function planBackupFirst(ranked: RankedSources, { name }: DataSource, backup: string, replanCommand: string): CommandResult {
+export function planBackupFirst(ranked: ReportedSources, { name }: DataSource, backup: string, replanCommand: string): CommandResult {
   const steps: Step[] = [
     {
       title: `take a backup of ${memberText(name)}, which is still running`,
@@ -123,7 +136,7 @@ export function planBackupFirst(ranked: RankedSources, { name }: DataSource, bac
   ];
   return {
     json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps)]),
+    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps), notRolledBackText(ranked)]),
   };
 }
 
@@ -139,10 +152,11 @@ function revisionText({ revision, waiting = 0 }: DataSource): string | undefined
   return revision === undefined || waiting === 0 ? revision : `${revision} + ${waiting}`;
 }
 
-export function candidatesJson({ sources, best, why, unknown }: RankedSources): Record<string, unknown> {
+export function candidatesJson({ sources, best, why, unknown, backupPlan }: ReportedSources): Record<string, unknown> {
   return {
     why,
     ...(unknown === undefined ? {} : { unknown }),
+    ...(backupPlan === undefined ? {} : { backupPlan }),
     sources: sources.map(
       ({
         disk: _disk,

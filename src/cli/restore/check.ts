@@ -4,8 +4,10 @@ import { readSmallFile } from '../../config/load/file-access.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from '../../format/restore-record.ts';
+import { RECORD_SUFFIX } from '../../platform/attempts/records.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
+import { findServingOldMembers } from '../../restore/check/old-members.ts';
 import { checkQuotas } from '../../restore/check/quota.ts';
 import { findRecordFile } from '../../platform/attempts/records.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -13,6 +15,7 @@ import { plural } from '../../util/plural.ts';
 import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
+import { labelled } from '../output/text.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import { compareNames } from '../../util/values.ts';
@@ -40,7 +43,13 @@ export async function check(invocation: RestoreInvocation): Promise<CommandResul
       : await readRecord(path);
   const remainingMs = Math.max(0, timeoutMs - (performance.now() - started));
   const compared = await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs: remainingMs });
-  return checkCommandResult(record, await checkQuotas(compared, access, cluster.maintenance.metrics, signal));
+  const dataDir = path?.endsWith(RECORD_SUFFIX) === true ? path.slice(0, -RECORD_SUFFIX.length) : invocation.options.dataDir;
+  const configured = context.config.file === undefined ? [] : cluster.endpoints;
+  const [result, warnings] = await Promise.all([
+    checkQuotas(compared, access, cluster.maintenance.metrics, signal),
+    findServingOldMembers({ record, access, configured, dataDir }, signal),
+  ]);
+  return checkCommandResult(record, result, warnings);
 }
 
 /** Loads the restore records from the file next to the data directory and from the stores. */
@@ -98,7 +107,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
   }
 }
 
-function checkCommandResult(record: RestoreRecord, result: RestoredCheck): CommandResult {
+function checkCommandResult(record: RestoreRecord, result: RestoredCheck, warnings: readonly string[]): CommandResult {
   const { outcome, members, reasons, notes } = result;
   return {
     exitCode: EXIT_CODES[outcome],
@@ -112,6 +121,7 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck): Comma
       ),
       reasons,
       notes,
+      warnings,
     },
     text: [
       headline(record, result),
@@ -127,6 +137,7 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck): Comma
         `hint: if a member's log shows "cluster ID mismatch", a member was restored with a different --attempt`,
       ],
       notes.map((note) => `  note: ${note}`),
+      labelled('warning', warnings),
     ],
   };
 }

@@ -1,24 +1,12 @@
 /** Adapts a plan that is printed in a pod to the hosts where it runs. They have neither the pod's configuration nor its Secrets. */
-import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { KEYS_DIR } from '../../restore/plan/commands.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
-import { backupsReadBy, readPortableSource } from './portable-flags.ts';
-
-/** The credentials that the SDKs read from the environment, by store type and credential name. */
-const FROM_ENVIRONMENT: Readonly<Record<StoreConfig['type'], Readonly<Record<string, string>>>> = {
-  local: {},
-  s3: { 's3-access-key-id': 'AWS_ACCESS_KEY_ID', 's3-secret-access-key': 'AWS_SECRET_ACCESS_KEY' },
-  gs: { 'gs-credentials': 'GOOGLE_APPLICATION_CREDENTIALS' },
-  azure: {
-    'azure-account-key': 'AZURE_STORAGE_KEY',
-    'azure-sas-token': 'AZURE_STORAGE_SAS_TOKEN',
-    'azure-connection-string': 'AZURE_STORAGE_CONNECTION_STRING',
-  },
-};
+import { backupsReadBy, FROM_ENVIRONMENT, readPortableSource } from './portable-flags.ts';
 
 export async function adaptToHosts(
   input: PlanInput,
@@ -61,6 +49,7 @@ export async function adaptToHosts(
     source: { ...source, stores: source.stores.map((store) => ({ ...store, local: false })) },
     targets: targets.map((target) => ({ ...target, here: false, occupied: undefined })),
     sourceFlags,
+    peers: undefined,
     accessFlags: [
       ...Object.entries(access).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value])),
       ...(tls?.insecureSkipVerify === true ? ['--insecure-skip-tls-verify'] : []),

@@ -37,3 +37,9 @@ test('a second plan for the same pods gets all flags that affected the first pla
     '--image w:1 --initial-cluster a=http://a:1 --data-dir /data/{member} --only /a --only /b --accept-unsigned --no-bump',
   );
 });
+
+test('a proxy is repeated only if it has no password', () => {
+  const repeated = (s3Proxy: string): string[] => givenFlags({ s3Proxy }, 'store', undefined, { directory: '/', stores: [] });
+  expect(repeated('http://proxy:3128')).toEqual(['--s3-proxy', 'http://proxy:3128']);
+  expect(repeated('http://user:secret@proxy:3128')).toEqual([]);
+});

@@ -30,6 +30,10 @@ export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'option
 const PLAN_FLAGS = [
   'image',
   'credentials',
+  'platform',
+  'member',
+  'name',
+  'initial-advertise-peer-urls',
   'initial-cluster',
   'initial-cluster-token',
   'data-dir',
@@ -41,10 +45,14 @@ const PLAN_FLAGS = [
   'only',
   'without',
   'defragmented',
+  'builder',
+  'etcdutl',
+  'store',
+  'accept-suspect',
   'accept-unsigned',
 ];
 
-/** Returns the `restore` flags that another plan for the same StatefulSet also needs. */
+/** Returns the `restore` flags that another plan for the same members also needs. */
 export function ownFlags(options: Readonly<Record<string, unknown>>): string[] {
   const flags = PLAN_FLAGS.flatMap((name) => {
     const value = options[camelCase(name)];
@@ -78,7 +86,13 @@ export function givenFlags(
   return flagOptions(scope).flatMap(({ name, key, flags }) => {
     const value = options[key];
     if (names?.includes(name) === false || value === undefined) return [];
+    if (name.endsWith('-proxy') && hasPassword(value)) return [];
     if (typeof value === 'boolean') return value === flags.startsWith('--no-') ? [] : [flags];
     return (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, absolute(flags, String(each))]);
   });
+}
+
+/** Such a proxy is never printed. The operator must provide it again, for example in HTTPS_PROXY. */
+function hasPassword(proxy: unknown): boolean {
+  return typeof proxy === 'string' && proxy.includes('@');
 }

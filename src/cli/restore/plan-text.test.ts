@@ -33,10 +33,17 @@ describe('the plan text', () => {
       warning: the backup is older than the requested time, and is missing all later changes
       warning: the client URLs are guessed from the peer ports: change them if needed
 
-      1. stop everything that writes to this cluster, wherever its clients run
+      1. check that the backup can be read, on this host (m1)
+         do not stop anything until this step has succeeded everywhere
+
+          etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd > /dev/null && echo ready
+
+         expected output: "ready"
+
+      2. stop everything that writes to this cluster, wherever its clients run
          new writes would be lost in the restore, and clients would act on a partially restored cluster
 
-      2. stop the old cluster's etcd, on each member's host
+      3. stop the old cluster's etcd, on each member's host
          stop all members before the first restore: a running member holds its data directory and ports,
          and serves old data
 
@@ -45,7 +52,7 @@ describe('the plan text', () => {
 
          expected output: "inactive"
 
-      3. restore, on this host (m1)
+      4. restore, on this host (m1)
          the restore builds the new data directory next to the old one and verifies the backup. Only then
          does it swap in the new directory. The old directory is kept
 
@@ -53,18 +60,18 @@ describe('the plan text', () => {
 
          expected output: "restored ... into /var/lib/etcd"
 
-      4. check that etcd starts with these settings, on this host (m1)
+      5. check that etcd starts with these settings, on this host (m1)
          etcd reads the initial-* settings only if it does not find the restored data directory. In that
          case, with \`existing\` it copies the data from the other members or fails to start. With \`new\` it
          would serve an empty database without any error
          note: etcd rejects a setting that is given as both a flag and an environment variable, such as
          --name and ETCD_NAME
+         note: keep listen-peer-urls and listen-client-urls. Only for a new host or address, set them to
+         the advertised URLs, with an IP address
          note: these settings must be set; keep all other settings, such as certificates and the quota
 
           --name=m1
           --data-dir=/var/lib/etcd
-          --listen-peer-urls=http://10.0.0.1:2380
-          --listen-client-urls=http://10.0.0.1:2379
           --advertise-client-urls=http://10.0.0.1:2379
           --initial-advertise-peer-urls=http://10.0.0.1:2380
           --initial-cluster=m1=http://10.0.0.1:2380
@@ -73,12 +80,12 @@ describe('the plan text', () => {
 
           systemctl daemon-reload
 
-      5. start etcd, on each member's host
+      6. start etcd, on each member's host
          a single member serves clients as soon as it has started
 
           systemctl start --no-block etcd
 
-      6. check the restored cluster, on this host (m1)
+      7. check the restored cluster, on this host (m1)
          the check compares the member list, alarms, revision and HashKV of every member with the restore
          record. The cluster is restored only if the check succeeds
 
@@ -86,10 +93,10 @@ describe('the plan text', () => {
 
          expected output: "restored: the member of cluster ...", and exit code 0
 
-      7. start the clients, wherever they run
+      8. start the clients, wherever they run
          do this only after the check, which cannot distinguish new writes from incorrect data
 
-      8. after a few days, if the cluster is healthy: remove the old data directories, on each member's
+      9. after a few days, if the cluster is healthy: remove the old data directories, on each member's
          host
          until then, you need them to roll back. They contain all data of the old cluster
          note: look into each directory first: after a manual move, it may also contain backups or keys
@@ -122,14 +129,15 @@ describe('the plan text', () => {
     const plan = text();
     expect(plan.match(STEP_TITLES)).toEqual([
       '1. copy the backup to the hosts that cannot read it',
-      '2. stop everything that writes to this cluster, wherever its clients run',
-      "3. stop the old cluster's etcd, on each member's host",
-      '4. restore',
-      '5. check that etcd starts with these settings',
-      "6. start etcd, on each member's host",
-      '7. check the restored cluster, on this host (m1)',
-      '8. start the clients, wherever they run',
-      "9. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",
+      '2. check that the backup can be read',
+      '3. stop everything that writes to this cluster, wherever its clients run',
+      "4. stop the old cluster's etcd, on each member's host",
+      '5. restore',
+      '6. check that etcd starts with these settings',
+      "7. start etcd, on each member's host",
+      '8. check the restored cluster, on this host (m1)',
+      '9. start the clients, wherever they run',
+      expect.stringMatching(/^10\. after a few days/),
     ]);
     expect(plan).toContain('\n   on m2 (10.0.0.2)\n\n    etcd-warden restore ');
   });

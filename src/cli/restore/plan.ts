@@ -6,7 +6,7 @@ import { listInstances } from '../../platform/instances/list.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { chooseData } from '../../restore/candidates/choose.ts';
-import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
+import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
 import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
 import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
 import { STAGING_DIR } from '../../restore/build/paths.ts';
@@ -14,8 +14,16 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../resto
 import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { labelled, type Text } from '../output/text.ts';
-import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost } from './candidates-report.ts';
+import {
+  candidatesJson,
+  candidatesText,
+  notRolledBackText,
+  planBackupFirst,
+  planOnOtherHost,
+  type ReportedSources,
+} from './candidates-report.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
+import { readPeerSource } from './for-peers.ts';
 import { localDataJson, remoteDataJson } from './member-data-json.ts';
 import { etcdFor, salvageOf, searchOptionsOf } from './options.ts';
 import { ownFlags, planFlagsOf } from './plan-input.ts';
@@ -45,7 +53,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
   const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
   const memberData = { best: choice.ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
   if (choice.kind === 'elsewhere') {
-    const { json, ...result } = planElsewhere(call, choice.ranked, choice.best);
+    const { json, ...result } = planElsewhere(call, withBackupPlan(choice.ranked, call), choice.best);
     return { ...result, json: { ...remoteDataJson(memberData), ...(json as object) } };
   }
   const { options } = choice;
@@ -60,13 +68,18 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       survivorCommands: (platform) => survivorCommandsOf(call, platform),
       async adapt(input, prepared) {
         if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
-        if (invocation.inPod !== true) return input;
-        return (await import('./from-pod.ts')).adaptToHosts(input, invocation, settings, prepared, inputs);
+        const hasPeers = input.targets.some(({ here }) => here !== true);
+        const onHosts = { ...input, peers: hasPeers ? await readPeerSource(call, prepared) : undefined };
+        if (invocation.inPod !== true) return onHosts;
+        return (await import('./from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
       },
     },
     context,
   );
-  const ranked = choice.ranked && withUncomparedPeers(choice.ranked, prepared.running.found.peers, prepared.clusterIds);
+  const found = choice.ranked && withUncomparedPeers(choice.ranked, prepared.running.found.peers, prepared.clusterIds);
+  // If no etcd of this host shows its directories, only the search for the newest data has found them.
+  const isDirectoryKnown = options.dataDir !== undefined || prepared.platform.dataDir !== undefined;
+  const ranked = found && withBackupPlan(found, call, isDirectoryKnown ? undefined : options.foundIn);
   const compared = preview && previewResult('summary', invocation, preview, inputs);
   return {
     json: {
@@ -85,8 +98,20 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       compared?.text,
       '',
       planText(plan),
+      ranked && notRolledBackText(ranked),
     ],
   };
+}
+
+/** Adds the command that prints the same plan for the newest backup. */
+function withBackupPlan(ranked: RankedSources, { invocation, inputs, pods }: RestoreCall, foundIn?: DiskLocation): ReportedSources {
+  const backup = ranked.sources.find(({ kind }) => kind === 'backup');
+  if (backup === undefined || ranked.best === undefined || ranked.best.kind === 'backup') return ranked;
+  const warden = commandBuilderFor(invocation, inputs);
+  const args = ['restore', backup.name, '--plan', ...ownFlags({ ...foundIn, ...invocation.options })];
+  const backupPlan =
+    pods === undefined ? warden(...args) : planCommand(pods.unit, warden(...args, '--manifest', '-'), undefined, pods.beside);
+  return { ...ranked, backupPlan };
 }
 
 /** Without a backup, it matters why a disk cannot be used. */
@@ -97,7 +122,7 @@ function withUnfitDisks(error: WardenError, ranked: RankedSources | undefined): 
     : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
 }
 
-function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: RankedSources, best: DataSource): CommandResult {
+function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
   const warden = commandBuilderFor(invocation, inputs);
   if (pods === undefined) return planOnOtherHost(ranked, best, warden);
   const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));

@@ -3,12 +3,30 @@
  * configuration file nor this environment, so the flags carry the effective settings, whatever their origin.
  */
 import { azureEndpoint } from '../../config/formats/store-address.ts';
+import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import type { ClusterConfig, Secret, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import type { RestoreInvocation } from './flags.ts';
+
+/** The credentials that the SDKs read from the environment, by store type and credential name. */
+export const FROM_ENVIRONMENT: Readonly<Record<StoreConfig['type'], Readonly<Record<string, string>>>> = {
+  local: {},
+  s3: { 's3-access-key-id': 'AWS_ACCESS_KEY_ID', 's3-secret-access-key': 'AWS_SECRET_ACCESS_KEY' },
+  gs: { 'gs-credentials': 'GOOGLE_APPLICATION_CREDENTIALS' },
+  azure: {
+    'azure-account-key': 'AZURE_STORAGE_KEY',
+    'azure-sas-token': 'AZURE_STORAGE_SAS_TOKEN',
+    'azure-connection-string': 'AZURE_STORAGE_CONNECTION_STRING',
+  },
+};
+
+/** These flags depend on the network, so other places get them only from the command line. */
+export const TRANSFER_FLAGS = OBJECT_STORE_TYPES.flatMap((type) =>
+  ['proxy', 'request-timeout', 'connect-timeout', 'retries'].map((name) => `${type}-${name}`),
+);
 
 export interface PortableSource {
   /** The flags for the cluster, the stores and the trusted signing keys. The only files that they name are CA files. */
@@ -26,6 +44,8 @@ export interface ReadBackups {
   readonly stores: readonly string[];
   readonly cluster: string | undefined;
   readonly isEncrypted: boolean;
+  /** False if no signature can be verified there. */
+  readonly hasSignatures?: boolean;
 }
 
 export function backupsReadBy({ request: { source } }: PreparedRestore, inputs: RestoreInputs): ReadBackups {
@@ -37,7 +57,7 @@ export function backupsReadBy({ request: { source } }: PreparedRestore, inputs: 
 export async function readPortableSource(
   { loaded, options }: Pick<RestoreInvocation, 'loaded' | 'options'>,
   settings: ClusterConfig | undefined,
-  { stores: listed, cluster, isEncrypted }: ReadBackups,
+  { stores: listed, cluster, isEncrypted, hasSignatures = true }: ReadBackups,
 ): Promise<PortableSource> {
   const names = new Set(listed);
   const resolved = await Promise.all([...names].flatMap((name) => loaded.config.stores[name] ?? []).map(resolveStore));
@@ -48,12 +68,13 @@ export async function readPortableSource(
     ...stores.flatMap(secretsOf),
     ...(identity === undefined ? [] : [{ credential: 'age-identity', flag: '--identity-file', secret: identity }]),
   ];
+  const trusted = hasSignatures ? (settings?.signing.trusted ?? []) : [];
   return {
     flags: [
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
       ...(cluster === undefined ? [] : ['--cluster', cluster]),
-      ...(settings?.signing.trusted ?? []).flatMap((key) => ['--signing-trusted', key]),
-      ...(options.includeDeleted === true ? ['--include-deleted'] : []),
+      ...trusted.flatMap((key) => ['--signing-trusted', key]),
+      ...(options.includeDeleted === true && stores.length > 0 ? ['--include-deleted'] : []),
       ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
     ],
     stores,

@@ -130,7 +130,7 @@ describe('the result of a restore', () => {
     const moved = { platform: 'systemd', members: ONE, into: 'beside stopped' } as const;
     expect(settingsIn(screenOf(moved))).toEqual(['ETCD_DATA_DIR', 'ETCD_INITIAL_CLUSTER_STATE']);
     const unknown = screenOf({ ...moved, host: { nextSettings: {} } });
-    expect(settingsIn(unknown)).toHaveLength(8);
+    expect(settingsIn(unknown)).toHaveLength(6);
     expect(rowsOf(unknown), unknown).toBeLessThanOrEqual(SCREEN_ROWS);
   });
 

@@ -7,7 +7,6 @@ import { resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { readFailure, toUtf8 } from '../../config/load/file-access.ts';
 import { flagName } from '../../config/options/option.ts';
-import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { refused, usageError } from '../../errors.ts';
@@ -28,7 +27,7 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../resto
 import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
-import { backupsReadBy, type PortableSource, readPortableSource } from './portable-flags.ts';
+import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 
 export interface GivenStatefulSet {
   /** The StatefulSet as `NAMESPACE/NAME`. */
@@ -185,11 +184,6 @@ function readFlags({ options, loaded }: RestoreInvocation, warden: WardenContain
     '/tmp/etcd-warden',
   ];
 }
-
-/** These flags depend on the network, so the Jobs get them only from the command line. */
-const TRANSFER_FLAGS = OBJECT_STORE_TYPES.flatMap((type) =>
-  ['proxy', 'request-timeout', 'connect-timeout', 'retries'].map((name) => `${type}-${name}`),
-);
 
 const FILE_FLAGS: ReadonlySet<string> = new Set(
   [OPTIONS.cluster, OPTIONS.s3, OPTIONS.gs, OPTIONS.azure]

@@ -42,7 +42,7 @@ export async function probeOtherSigns(
   const clientUrl = clientPortAtPeerHost(instance, voter);
   const [clientPort, observations] = await Promise.all([
     clientUrl === undefined ? 'unknown' : probePort(clientUrl, signal, PROBE_TIMEOUT_MS),
-    probePeers([{ name: voter.name, id: 0n, peerUrls: newUrls }], tls, { signal, timeoutMs: PROBE_TIMEOUT_MS }),
+    probePeers([{ name: voter.name, peerUrls: newUrls }], tls, { signal, timeoutMs: PROBE_TIMEOUT_MS }),
   ]);
   const moved = observations.find(({ clusterId }) => clusterId !== undefined && hex(clusterId) === instance.identity?.clusterId);
   return { isHostUp: clientPort !== 'unknown', movedTo: moved?.url };

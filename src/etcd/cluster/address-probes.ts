@@ -9,13 +9,18 @@ import { asError } from '../../errors.ts';
 import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
 import { withoutLogin } from '../client/access.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
-import type { ClusterAccess, NewMember } from '../types.ts';
+import type { ClusterAccess, ListedMember, NewMember } from '../types.ts';
 import { orUndefined, tryParseJson } from '../../util/fallback.ts';
 import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { compareNames } from '../../util/values.ts';
 import { probePort } from './port-state.ts';
 
 export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
+
+export interface MemberAddresses extends ListedVoter {
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+}
 
 export interface PeerObservation {
   readonly member: string;
@@ -26,6 +31,8 @@ export interface PeerObservation {
   readonly started: readonly string[];
   /** The started voters in its member list. Undefined if it did not return the list. */
   readonly voters?: readonly ListedVoter[] | undefined;
+  /** Those voters and the started learners. */
+  readonly members?: readonly MemberAddresses[] | undefined;
 }
 
 export interface EndpointObservation {
@@ -35,6 +42,7 @@ export interface EndpointObservation {
   readonly peerUrls: readonly string[];
   readonly started: readonly string[];
   readonly voters?: PeerObservation['voters'];
+  readonly members?: PeerObservation['members'];
   /** The value of `quota-backend-bytes`, which etcd reports since 3.6.6. */
   readonly dbSizeQuota?: number | undefined;
 }
@@ -46,7 +54,7 @@ export interface ProbeLimits {
 
 /** Returns only the peer URLs that accept connections. */
 export async function probePeers(
-  members: readonly NewMember[],
+  members: readonly ListedVoter[],
   tls: ClusterAccess['tls'],
   limits: ProbeLimits,
 ): Promise<PeerObservation[]> {
@@ -56,18 +64,18 @@ export async function probePeers(
         const result = await probePeer(url, tls, limits);
         if (result === undefined) return [];
         const { clusterId, started, voters, why } = result;
-        return [{ member: name, url, clusterId, started, voters, ...(why === undefined ? {} : { why }) }];
+        return [{ member: name, url, clusterId, started, voters, members: result.members, ...(why === undefined ? {} : { why }) }];
       }),
     ),
   );
   return observations.flat();
 }
 
-interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started' | 'voters'> {
+interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started' | 'voters' | 'members'> {
   readonly clientUrls?: readonly string[];
 }
 
-type MemberUrls = Pick<PeerProbeResult, 'started' | 'clientUrls' | 'voters'>;
+type MemberUrls = Pick<PeerProbeResult, 'started' | 'clientUrls' | 'voters' | 'members'>;
 
 /**
  * Returns the cluster's client URLs if the address is a member's peer port. Since 3.6, that port serves no client
@@ -140,7 +148,13 @@ function parseMemberUrls(body: string): MemberUrls {
     started: members.flatMap(({ peerUrls, clientUrls }) => (clientUrls.length > 0 ? peerUrls : [])),
     clientUrls: members.flatMap(({ clientUrls }) => clientUrls),
     voters: startedVoters(members),
+    members: startedMembers(members),
   };
+}
+
+function startedMembers(members: readonly Omit<ListedMember, 'id'>[]): MemberAddresses[] {
+  const started = members.filter(({ name }) => name !== '');
+  return started.map(({ name, peerUrls, clientUrls, learner }) => ({ name, peerUrls, clientUrls, isLearner: learner }));
 }
 
 function startedVoters(members: readonly (ListedVoter & { readonly learner: boolean })[]): ListedVoter[] | undefined {
@@ -150,7 +164,7 @@ function startedVoters(members: readonly (ListedVoter & { readonly learner: bool
 
 /**
  * Sends the client certificate if there is one. The server certificate is not verified: peers often use a different CA,
- * nothing secret is sent, and a forged response can only make etcd-warden refuse a restore.
+ * nothing secret is sent, and a forged response adds no host to a restore.
  */
 async function loadClientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
   if (tls === undefined) return {};
@@ -187,7 +201,8 @@ async function probeEndpoint(access: ClusterAccess, address: string, signal: Abo
     const peerUrls = list?.members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
     const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
     const { endpoint, clusterId, dbSizeQuota } = status;
-    return { endpoint, clusterId, peerUrls, started, voters: startedVoters(list?.members ?? []), dbSizeQuota };
+    const listed = list?.members ?? [];
+    return { endpoint, clusterId, peerUrls, started, voters: startedVoters(listed), members: startedMembers(listed), dbSizeQuota };
   } catch {
     return undefined; // the peer URLs are probed too
   }

@@ -1,5 +1,6 @@
 /** Prepares and runs `recover --join` on this host. */
 import type { ProcedureOutcome } from '../../member/procedure.ts';
+import type { Step } from '../../step.ts';
 import { hasApiServer } from '../decide/order.ts';
 import type { JoinDecision } from '../decide/types.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
@@ -7,6 +8,7 @@ import type { LocalMember } from '../host/types.ts';
 import { checkJoin, type JoinCheck, joinSteps, readJoinLoss } from '../join.ts';
 import { type JoinJournal, newJournal } from '../journal.ts';
 import { checkHealth } from '../kubeadm/health.ts';
+import { findStepsAfterJoin } from '../last-join.ts';
 import { takeBackSteps, withdrawnOf } from '../undo.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
 
@@ -15,6 +17,7 @@ interface Joined extends Pick<PreparedRun, 'loss'> {
   readonly outcome: ProcedureOutcome;
   /** Where the old data is. */
   readonly kept: readonly string[];
+  readonly next: readonly Step[];
   readonly health: Awaited<ReturnType<typeof checkHealth>> | undefined;
 }
 
@@ -55,7 +58,7 @@ export async function prepareJoin(host: HostRun, { endpoint, start, succession }
       const loss = journal.loss ?? shown;
       const outcome = withSaveCommand(performed, loss, await locateOldData(journal));
       const health = hasApiServer(member) ? await checkHealth(member, {}, context.signal) : undefined;
-      return { journal, outcome, loss, kept: await listOldData(journal), health };
+      return { journal, outcome, loss, kept: await listOldData(journal), health, next: await findStepsAfterJoin(endpoint, context) };
     },
   };
 }

@@ -2,7 +2,7 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { usageError } from '../../errors.ts';
 import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
-import type { StoredMember } from '../../mvcc/members.ts';
+import type { MemberAddresses } from '../../etcd/cluster/address-probes.ts';
 import { command } from '../../util/quote.ts';
 import { compareNames } from '../../util/values.ts';
 import { refuseControlCharacters } from './control-characters.ts';
@@ -28,14 +28,14 @@ export interface ResolvedMembers {
  * hosts.
  * @returns undefined if the user specified the members, or the members of the backup cannot be used
  */
-export function membersFromBackup(options: MemberOptions, oldMembers: readonly StoredMember[]): MemberOptions | undefined {
+export function membersFromBackup(options: MemberOptions, oldMembers: readonly MemberAddresses[]): MemberOptions | undefined {
   if (options.initialCluster !== undefined || options.advertised !== undefined) return undefined;
   for (const { name } of votersIn(oldMembers)) refuseControlCharacters(name, 'in the backup, the member name');
   const initialCluster = previousInitialCluster(oldMembers);
   return initialCluster === undefined ? undefined : { ...options, initialCluster };
 }
 
-export function previousInitialCluster(oldMembers: readonly StoredMember[]): string | undefined {
+export function previousInitialCluster(oldMembers: readonly MemberAddresses[]): string | undefined {
   const voters = votersIn(oldMembers);
   const usable = voters.length > 0 && voters.every(({ name, peerUrls }) => name !== '' && !/[=,]/.test(name) && peerUrls.length > 0);
   if (!usable || new Set(voters.map(({ name }) => name)).size < voters.length) return undefined;
@@ -43,7 +43,7 @@ export function previousInitialCluster(oldMembers: readonly StoredMember[]): str
 }
 
 /** Without `--initial-cluster`, `all` would be a single new member, although the user expects the members of the backup. */
-export function requireNamedMembers({ initialCluster, members }: MemberOptions, oldMembers: readonly StoredMember[]): void {
+export function requireNamedMembers({ initialCluster, members }: MemberOptions, oldMembers: readonly MemberAddresses[]): void {
   const voters = votersIn(oldMembers).length;
   if (initialCluster !== undefined || voters < 2 || !members.includes('all')) return;
   throw usageError(
@@ -53,12 +53,12 @@ export function requireNamedMembers({ initialCluster, members }: MemberOptions, 
 }
 
 /** Sorts by name, with m2 before m10. */
-function votersIn(members: readonly StoredMember[]): StoredMember[] {
+function votersIn(members: readonly MemberAddresses[]): MemberAddresses[] {
   return members.filter(({ isLearner }) => !isLearner).toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /** Warns when a cluster of several members would come back with only one, which is rarely intended. */
-export function fewerMembersNotes({ initialCluster }: ResolvedMembers, oldMembers: readonly StoredMember[]): string[] {
+export function fewerMembersNotes({ initialCluster }: ResolvedMembers, oldMembers: readonly MemberAddresses[]): string[] {
   const voters = votersIn(oldMembers);
   if (initialCluster.size > 1 || voters.length < 2) return [];
   return [

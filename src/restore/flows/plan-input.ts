@@ -51,6 +51,7 @@ export function planInputOf(
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     oldMembers: prepared.summary?.members,
+    replacement: prepared.replacement,
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),
     owner: options.owner,
     acceptSuspect: options.acceptSuspect,

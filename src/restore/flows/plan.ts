@@ -8,6 +8,7 @@ import { mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
+import { besideOriginal, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
@@ -33,7 +34,7 @@ export interface PlanOptions {
   findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
   /** Called only if the source is a member's data. */
   survivorCommands(platform: Platform): SurvivorCommands;
-  /** Adapts the input of a plan that is for pods, or is printed in one. */
+  /** Adapts the input of a plan to the pods or the other hosts that run its commands. */
   adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;
 }
 
@@ -59,9 +60,11 @@ export async function runPlan(
     const replacesHostDirectories = options.purpose.kind === 'host-plan' && !isRancher;
     if (replacesHostDirectories) refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: false });
 
-    const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
+    const detected = planInputOf(options, prepared, inputs, planning.flags, context);
+    const isEtcdRunningHere = replacesHostDirectories && prepared.platform.local?.some(({ isRunning }) => isRunning) === true;
+    const input = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
-    const memberWarnings = replacesHostDirectories ? absentMembersOf(prepared, input, inputs) : [];
+    const memberWarnings = replacesHostDirectories ? [...omittedMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)] : [];
     const keys = isRancher ? NO_KEY_FINDINGS : await searchKeys({ ...options, canCancel: true }, prepared, inputs, context);
     const sourceWarnings = [...prepared.warnings, ...v2WarningsOf(prepared)];
     const warnings = [...sourceWarnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...keys.warnings, ...keys.leftOutNotes];
@@ -70,8 +73,9 @@ export async function runPlan(
     if ('member' in options.source && prepared.survivor !== undefined) {
       const commands = planning.survivorCommands(prepared.platform.platform);
       const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs);
+      const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
       const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
-      return { prepared, plan: { ...withSurvivor(plan, survivor), ...token }, preview: undefined };
+      return { prepared, plan: { ...withSurvivor(plan, { ...survivor, isCloned }), ...token }, preview: undefined };
     }
     const preview = await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
     return { prepared, plan, preview };
@@ -100,7 +104,7 @@ function plannedSurvivorOf(
 }
 
 function absentMembersOf(
-  { request, summary, running, clusterIds, platform }: PreparedRestore,
+  { request, summary, running, clusterIds, platform, replacement }: PreparedRestore,
   { targets }: PlanInput,
   { catalog }: RestoreInputs,
 ): string[] {
@@ -112,7 +116,7 @@ function absentMembersOf(
     planned: request.cluster.members
       .map((member) => ({ ...member, here: targets.some((each) => each.member === member.name && each.here === true) }))
       .toSorted((a, b) => compareNames(a.name, b.name)),
-    old: summary?.members ?? [],
+    old: [...(summary?.members ?? []), ...replacement.members],
     clusterIds,
     found: running.found,
     later: later !== undefined && from ? { backup: later.id, member: from } : undefined,

@@ -5,6 +5,7 @@ import { asksForNewest, rankData, type SearchOptions } from '../candidates/choos
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import { lostTlsWarnings } from '../plan/lost-tls.ts';
+import { omittedMemberWarnings } from '../plan/old-members.ts';
 import { type BriefSteps, briefSteps } from '../plan/remaining.ts';
 import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
@@ -92,7 +93,15 @@ export async function runRestore(
     const quotaWarnings = quotaWarningsOf(options, prepared, done.built.database);
     const performed = {
       ...done,
-      warnings: [...quotaWarnings, ...old.warnings, ...done.warnings, ...toSave, ...dataWarnings, ...lostTlsWarnings(planInput)],
+      warnings: [
+        ...quotaWarnings,
+        ...old.warnings,
+        ...done.warnings,
+        ...toSave,
+        ...dataWarnings,
+        ...lostTlsWarnings(planInput),
+        ...omittedMemberWarnings(planInput),
+      ],
     };
     const members = done.built.targets.map(({ member }) => member);
     const brief = briefSteps(planInput, plan, members);

@@ -6,10 +6,12 @@ import {
   containerVolumeNotes,
   FORMS,
   isInContainer,
+  LISTENER_NOTE,
   manifestLine,
   manifestPairsOf,
   type Pair,
   pairsOf,
+  servicePairsOf,
   staleWalNotes,
   volumeSteps,
 } from './configure.ts';
@@ -37,8 +39,9 @@ function changesFor(input: PlanInput, member: MemberPlan, isOneOfSeveral: boolea
 function serviceChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {
   const { platform, settings: file, form = 'flag' } = input;
   const volumes = containerVolumeNotes(input).map((note) => ({ title: `Change the container: ${note}`, commands: [] }));
+  const pairs = current === undefined ? servicePairsOf(input, member) : pairsOf(member);
   // With `existing`, etcd never reads the token.
-  const wanted = pairsOf(member).filter(([name]) => name !== 'initial-cluster-token');
+  const wanted = pairs.filter(([name]) => name !== 'initial-cluster-token');
   const changed = differing(wanted, current);
   if (changed.length === 0) return volumes;
 
@@ -47,7 +50,7 @@ function serviceChanges(input: PlanInput, member: MemberPlan, current: UsedSetti
   const setThem = {
     title: `Set these${owner} in ${location}, and keep its other settings`,
     commands: changed.map(FORMS[form]),
-    notes: conflictNotes(changed, form, current),
+    notes: [...conflictNotes(changed, form, current), ...(current === undefined ? [LISTENER_NOTE] : [])],
   };
   return [...volumes, setThem, ...(isInUnit ? [{ title: 'Reload the unit', commands: ['systemctl daemon-reload'] }] : [])];
 }

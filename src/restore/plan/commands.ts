@@ -5,7 +5,7 @@ import { initialClusterOf } from '../build/identity.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { quote } from '../../util/quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
-import type { EtcdutlProcedure, PlanInput, PlanTarget } from './types.ts';
+import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
 
 /** Creates the staging directory so that only its owner can read the files. */
 export const MAKE_STAGING_DIR = `umask 077 && mkdir -p ${STAGING_DIR}`;
@@ -26,13 +26,28 @@ export function needsCopyToHosts({ source }: PlanInput): boolean {
 
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
 export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): string[] {
-  if (target.here === true || !needsCopyToHosts(input)) return [];
+  if (target.here === true) return [];
   const { source } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
   if (source.kind === 'file')
     return [`${ssh(host, `${MAKE_STAGING_DIR} && cat > ${quote(stagedFile(source.name))}`)} < ${quote(source.name)}`];
-  const { address, objects } = source.stores[0]!;
-  return [`${command('tar', '-C', address, '-cf', '-', ...objects)} | ${ssh(host, `${MAKE_STAGING_DIR} && tar -C ${STAGING_DIR} -xf -`)}`];
+  const unpack = ssh(host, `${MAKE_STAGING_DIR} && tar -C ${STAGING_DIR} -xf -`);
+  return copiedObjectsOf(input).map(({ address, objects }) => `${command('tar', '-C', address, '-cf', '-', ...objects)} | ${unpack}`);
+}
+
+function copiedObjectsOf(input: PlanInput): PeerSource['segments'] {
+  const withBackup = needsCopyToHosts(input) ? input.source.stores.slice(0, 1) : [];
+  const segments = input.peers?.segments ?? [];
+  return [...withBackup, ...segments.filter(({ address }) => address !== withBackup[0]?.address)];
+}
+
+/** Returns the name and the flags with which this host, or another one, reads the data. */
+export function sourceOn(input: PlanInput, here: boolean): { readonly name: string; readonly flags: readonly string[] } {
+  const { source, sourceFlags, peers } = input;
+  if (here) return { name: source.name, flags: sourceFlags };
+  const flags = peers?.flags ?? sourceFlags;
+  if (source.kind === 'file') return { name: stagedFile(source.name), flags };
+  return { name: source.name, flags: copiedObjectsOf(input).length === 0 ? flags : ['--from', STAGING_DIR, ...flags] };
 }
 
 /** Builds the argv of `etcd-warden restore`. Only the member, its directories and the source may differ between hosts. */
@@ -44,13 +59,13 @@ export function restoreArgv(
     readonly replace: boolean;
   },
 ): string[] {
-  const { source, cluster, content, attempt } = input;
-  const isStaged = !target.here && needsCopyToHosts(input);
+  const { cluster, content, attempt } = input;
+  const source = sourceOn(input, target.here);
   return [
     'etcd-warden',
     'restore',
-    isStaged && source.kind === 'file' ? stagedFile(source.name) : source.name,
-    ...(isStaged ? stagedSourceFlags(input) : input.sourceFlags),
+    source.name,
+    ...source.flags,
     ...target.members.flatMap((name) => ['--member', name]),
     '--initial-cluster',
     initialClusterOf(cluster),
@@ -71,8 +86,11 @@ export function restoreArgv(
 }
 
 /** Returns the arguments that read and verify the data of the restore, and print it to standard output. */
-export function readArgs({ source, content: { revision }, sourceFlags }: PlanInput): string[] {
-  return ['export', source.name, '-', ...(revision === undefined ? [] : ['--revision', String(revision)]), ...sourceFlags];
+export function readArgs(input: PlanInput, here = true): string[] {
+  const { name, flags } = sourceOn(input, here);
+  // A file is exported only as a whole.
+  const revision = input.source.kind === 'file' ? undefined : input.content.revision;
+  return ['export', name, '-', ...(revision === undefined ? [] : ['--revision', String(revision)]), ...flags];
 }
 
 export function etcdutlProcedure(input: PlanInput, member: NewMember, target: PlanTarget): EtcdutlProcedure {
@@ -154,16 +172,6 @@ export function exportedFile({ source }: PlanInput): string {
 
 function stagedFile(path: string): string {
   return `${STAGING_DIR}/${path.slice(path.lastIndexOf('/') + 1)}`;
-}
-
-/** Other hosts have neither this host's configuration nor its stores, but they need the identity. */
-function stagedSourceFlags({ source, sourceFlags }: PlanInput): string[] {
-  const at = sourceFlags.indexOf('--identity-file');
-  return [
-    ...(source.kind === 'backup' ? ['--from', STAGING_DIR] : []),
-    ...(source.cluster === undefined ? [] : ['--cluster', source.cluster]),
-    ...(at < 0 ? [] : sourceFlags.slice(at, at + 2)),
-  ];
 }
 
 export function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {

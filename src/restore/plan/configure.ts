@@ -32,7 +32,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
         notes: ['keep its other settings, such as certificates and the quota', ...staleWalNotes(input)],
       }),
     ];
-  if (platform !== 'kubeadm') return settingsSteps(members, serviceSettingsOf(input));
+  if (platform !== 'kubeadm') return settingsSteps(members, serviceSettingsOf(input, members));
   const volumes = volumeSteps(input, members);
   const isComplete = volumes.length > 0 && members.every(hasDefaultIdentity) && staleWalNotes(input).length === 0;
   return isComplete ? volumes : [...volumes, ...settingsSteps(members, manifestSettingsOf(input, members))];
@@ -67,7 +67,7 @@ function settingsSteps(members: readonly MemberPlan[], { why, commands, notes, h
   ];
 }
 
-function serviceSettingsOf(input: PlanInput): SettingsForm {
+function serviceSettingsOf(input: PlanInput, members: readonly MemberPlan[]): SettingsForm {
   const { platform, settings, form = 'flag' } = input;
   const conflict =
     form === 'file'
@@ -78,11 +78,38 @@ function serviceSettingsOf(input: PlanInput): SettingsForm {
   return {
     why: COMMON.why,
     commands: areInUnit ? ['systemctl daemon-reload'] : [],
-    notes: [conflict, ...containerVolumeNotes(input), ...staleWalNotes(input)],
+    notes: [conflict, ...newListenerNotes(input, members), ...containerVolumeNotes(input), ...staleWalNotes(input)],
     heading: `these settings must be ${where}; keep all other settings, such as certificates and the quota`,
-    pairsOf,
+    pairsOf: (member) => servicePairsOf(input, member),
     write: FORMS[form],
   };
+}
+
+/**
+ * Leaves out the listen URLs unless they are known, or must change on this host. They are often wider than the advertised URLs,
+ * and include 127.0.0.1.
+ */
+export function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair[] {
+  const { listenClientUrls, formerListenClientUrls } = targets.find((each) => each.member === member.name) ?? {};
+  if (formerListenClientUrls !== undefined) return pairsOf(member);
+  const unknown = listenClientUrls === undefined ? ['listen-peer-urls', 'listen-client-urls'] : ['listen-peer-urls'];
+  return pairsOf(member).filter(([name]) => !unknown.includes(name));
+}
+
+/** A host that was rebuilt, or that is new, may have no listen URLs yet. */
+function newListenerNotes(input: PlanInput, members: readonly MemberPlan[]): string[] {
+  const isUnknown = (member: MemberPlan): boolean => !servicePairsOf(input, member).some(([name]) => name === 'listen-client-urls');
+  return members.some(isUnknown) ? [LISTENER_NOTE] : [];
+}
+
+export const LISTENER_NOTE =
+  'keep listen-peer-urls and listen-client-urls. Only for a new host or address, set them to the advertised URLs, with an IP address';
+
+/** A complete command line must have listen URLs, even if they are unknown. */
+export function keptListenerNotes({ targets }: PlanInput, { name }: MemberPlan): string[] {
+  const { clientUrls, listenClientUrls } = targets.find(({ member }) => member === name) ?? {};
+  const hadUnknownListeners = clientUrls !== undefined && listenClientUrls === undefined;
+  return hadUnknownListeners ? ['if it had other listen URLs, such as one on 127.0.0.1, keep those in place of these'] : [];
 }
 
 export function containerVolumeNotes({ platform, targets }: PlanInput): string[] {

@@ -1,4 +1,5 @@
 /** Plans each member: its addresses, its commands and its etcd settings. */
+import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { writtenSettings } from '../../platform/settings.ts';
 import { initialClusterOf } from '../build/identity.ts';
@@ -53,13 +54,19 @@ function etcdSettings(
     ['data-dir', dataDir],
     ...(walDir === undefined ? [] : [['wal-dir', walDir] satisfies [string, string]]),
     ['listen-peer-urls', listenUrls(peerUrls)],
-    ['listen-client-urls', listenUrls(target.listenClientUrls ?? clientUrls)],
+    ['listen-client-urls', listenUrls(target.listenClientUrls ?? [...clientUrls, ...keptLoopbackUrls(target, clientUrls)])],
     ['advertise-client-urls', clientUrls.join(',')],
     ['initial-advertise-peer-urls', peerUrls.join(',')],
     ['initial-cluster', initialClusterOf(cluster)],
     ['initial-cluster-token', cluster.token],
     ['initial-cluster-state', 'existing'],
   ];
+}
+
+/** Local clients must still reach a member that gets a new address. etcd cannot listen on the loopback address twice. */
+function keptLoopbackUrls({ formerListenClientUrls = [] }: PlanTarget, clientUrls: readonly string[]): readonly string[] {
+  const coversLoopback = clientUrls.some((url) => areLocal([url]) || hostOf(listenUrls([url])) === '0.0.0.0');
+  return coversLoopback ? [] : formerListenClientUrls.filter((url) => areLocal([url]) && hostOf(url) !== '0.0.0.0');
 }
 
 /** Falls back to the configured endpoints, and then to a guess. */

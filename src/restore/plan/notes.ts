@@ -24,6 +24,10 @@ export function warnings(input: PlanInput): string[] {
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
   const guessed = targets.some(({ member, clientUrls }) => clientUrls === undefined && knownClientUrls(input, member) === undefined);
   const all: readonly (readonly [boolean, string])[] = [
+    [
+      input.takesOverOriginal === true,
+      'this plan STOPS THE ETCD ON THIS HOST, whose directory or port it needs. Other members of that cluster keep serving the old data until you stop them. For a clone beside it, give another --data-dir and other ports',
+    ],
     [source.suspect !== undefined, `the backup is suspect: ${source.suspect}`],
     [
       source.alarms.includes('CORRUPT'),
@@ -57,7 +61,7 @@ export function warnings(input: PlanInput): string[] {
     [isMoved && guessed, GUESSED_CLIENT_URLS_WARNING],
     [
       platform !== 'statefulset' && input.fromPod === undefined && targets.length > 1 && targets.some(({ here }) => here !== true),
-      `the plan assumes that the other hosts are set up like this one (${platform}${native ? `, etcd ${minor}` : ''})${native ? '. Before you stop anything, check that `etcd-warden --version` works on each of them' : ''}`,
+      `the plan assumes that the other hosts are set up like this one (${platform}${native ? `, etcd ${minor}` : ''})`,
     ],
   ];
   return [

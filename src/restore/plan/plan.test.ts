@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { changeHostPath } from '../../platform/static-pods.ts';
 import { planRestore } from './plan.ts';
@@ -83,6 +83,7 @@ describe('the order of the steps', () => {
   test('stops the clients and every etcd before the first restore, and starts the clients after the check', () => {
     expect(names(planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })))).toEqual([
       'fetch',
+      'prepare-hosts',
       'stop-clients',
       'stop-etcd',
       'restore',
@@ -254,17 +255,16 @@ describe('the restore command for each host', () => {
     ).toHaveLength(3);
   });
 
-  test('mentions the configuration file that the other hosts need', () => {
-    const stores = [{ name: 'bucket', address: 's3://bucket/prefix', local: false, objects: [] }];
-    const plan = planRestore(
-      plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml', '--cluster', 'main'] }),
-    );
-    expect(plan.steps.filter(({ name }) => name === 'restore').map(({ notes }) => notes)).toEqual([
-      [],
-      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
-      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
+  test('needs no configuration on the other hosts, and each host first reads the backup with the same flags', () => {
+    const stores = [{ name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
+    const peers = plannedPeers({ flags: ['--from', 's3://bucket'] });
+    const plan = planRestore(plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml'], peers }));
+    expect(plan.steps.slice(0, 3).map(({ member, commands }) => [member, ...commands])).toEqual([
+      ['m1', `etcd-warden export ${PLANNED_ID} - --config /etc/w.yaml > /dev/null && echo ready`],
+      ['m2', `etcd-warden export ${PLANNED_ID} - --from s3://bucket > /dev/null && echo ready`],
+      ['m3', `etcd-warden export ${PLANNED_ID} - --from s3://bucket > /dev/null && echo ready`],
     ]);
-    expect(memberOf(plan, 'm2').restore).toContain(`restore ${PLANNED_ID} --config /etc/w.yaml --cluster main --member m2`);
+    expect(memberOf(plan, 'm2').restore).toContain(`restore ${PLANNED_ID} --from s3://bucket --member m2`);
   });
 });
 
@@ -280,7 +280,7 @@ describe('copying the backup to the other hosts', () => {
     const plan = planRestore(
       plannedInput({
         source: plannedSource({ encrypted: true }),
-        sourceFlags: ['--from', '/var/backups/etcd', '--identity-file', '/etc/id.txt'],
+        peers: plannedPeers({ flags: ['--cluster', 'main', '--identity-file', '/etc/id.txt'] }),
       }),
     );
     expect(memberOf(plan, 'm1').fetch).toEqual([]);
@@ -295,13 +295,12 @@ describe('copying the backup to the other hosts', () => {
     expect(plan.warnings.join('\n')).toContain('every host that runs a restore needs the identity');
   });
 
-  test('does not copy the identity, and notes that the other hosts need it', () => {
-    const notes = (sourceFlags: readonly string[]): string[] =>
-      planRestore(plannedInput({ source: plannedSource({ encrypted: true }), sourceFlags })).steps.flatMap(
-        ({ name, member, notes: stepNotes }) => (name === 'restore' && member === 'm2' ? stepNotes : []),
-      );
-    expect(notes(['--config', '/etc/w.yaml'])).toEqual([expect.stringContaining('add --identity-file FILE')]);
-    expect(notes(['--identity-file', '/id'])).toEqual([]);
+  test('includes a change log that is only on this host, even if the backup is in a bucket', () => {
+    const stores = [{ name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
+    const peers = plannedPeers({ flags: ['--from', 's3://bucket'], segments: [{ address: '/log', objects: ['main/changes/a'] }] });
+    const { fetch, restore } = memberOf(planRestore(plannedInput({ source: plannedSource({ stores }), peers })), 'm2');
+    expect(fetch).toEqual([expect.stringContaining('tar -C /log -cf - main/changes/a | ssh 10.0.0.2 ')]);
+    expect(restore).toContain('--from /var/tmp/etcd-warden-restore --from s3://bucket ');
   });
 
   test("keeps the name of a file, and adds a note if the member's host is unknown", () => {
@@ -463,8 +462,21 @@ describe('the etcd startup configuration', () => {
     for (const form of ['flag', 'variable', 'file'] as const) {
       const lines = configured({ form }).flatMap(([, found]) => found);
       expect(new Set(lines).size).toBe(lines.length);
-      expect(lines).toHaveLength(4 + 3 * 5);
+      expect(lines).toHaveLength(4 + 3 * 3);
     }
+  });
+
+  test('leaves unknown listen URLs alone, and keeps the loopback address of a member that moves', () => {
+    const listeners = (own: Partial<PlanTarget>): string[] => {
+      const targets = plannedInput().targets.map((target) => (target.here === true ? { ...target, ...own } : target));
+      return configured({ targets }).flatMap(([, lines]) => lines.filter((line) => line.startsWith('--listen-')));
+    };
+    expect(listeners({})).toEqual([]);
+    expect(listeners({ listenClientUrls: ['https://0.0.0.0:2379'] })).toEqual(['--listen-client-urls=https://0.0.0.0:2379']);
+    expect(listeners({ formerListenClientUrls: ['https://10.9.9.9:2379', 'https://127.0.0.1:2379'] })).toEqual([
+      '--listen-peer-urls=https://10.0.0.1:2380',
+      '--listen-client-urls=https://10.0.0.1:2379,https://127.0.0.1:2379',
+    ]);
   });
 
   test('is written in the form that this host uses', () => {

@@ -4,6 +4,7 @@ import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { memberPlans } from './members.ts';
 import { gapMs, notInSnapshot, warnings, withLeftOut } from './notes.ts';
+import { withOldMembers } from './old-members.ts';
 import { prepareHosts } from './prepare-hosts.ts';
 import { managedSteps } from './rancher-managed.ts';
 import { rancherSteps } from './rancher.ts';
@@ -45,7 +46,7 @@ export function planRestore(input: PlanInput): RestorePlan {
 
 function planHosts(input: PlanInput, revisions: PlannedRevisionBump): PlanParts {
   const members = memberPlans(input);
-  return { members, steps: memberSteps(input, members, revisions) };
+  return { members, steps: withOldMembers(memberSteps(input, members, revisions), input, members) };
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';

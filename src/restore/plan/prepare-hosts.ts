@@ -1,10 +1,11 @@
-/** Builds the first step of a plan that was printed in a pod. It proves that each host can do its part, before etcd is stopped. */
+/** Builds the steps that prove that each host can do its part, before etcd is stopped. */
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { KEYS_DIR, readArgs, sourceCommand } from './commands.ts';
-import { command } from './shell.ts';
-import { EACH_MEMBER_HOST, step } from './step.ts';
-import type { PlanInput, PlanStep } from './types.ts';
+import { KEYS_DIR, readArgs, sourceCommand, sourceOn } from './commands.ts';
+import { command, ssh } from './shell.ts';
+import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import type { MemberPlan, PeerSource, PlanInput, PlanStep } from './types.ts';
 
+/** For a plan that was printed in a pod. */
 export function prepareHosts(input: PlanInput): PlanStep[] {
   const { fromPod, platform, source, sourceFlags, targets } = input;
   if (fromPod === undefined) return [];
@@ -41,4 +42,48 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
       ],
     }),
   ];
+}
+
+/** For a plan that was printed on a host. */
+export function proveReading(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  if (input.fromPod !== undefined) return [];
+  const firstHere = members.find(({ here }) => here === true);
+  const readers = members.filter((member) => member === firstHere || member.here !== true);
+  return readers.map((member) =>
+    step({
+      name: 'prepare-hosts',
+      title: 'check that the backup can be read',
+      why: 'do not stop anything until this step has succeeded everywhere',
+      where: whereOf(member),
+      member: member.name,
+      commands: [`${readCommand(input, member === firstHere)} > /dev/null && echo ready`],
+      answer: '"ready"',
+      notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, member),
+    }),
+  );
+}
+
+function readCommand(input: PlanInput, here: boolean): string {
+  if (input.skipHashCheck !== true) return sourceCommand(input, ...readArgs(input, here));
+  // `export` refuses a file without a checksum.
+  const { name, flags } = sourceOn(input, here);
+  return sourceCommand(input, 'keys', name, '--limit', '1', ...flags);
+}
+
+/** The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. */
+function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, { name, host }: MemberPlan): string[] {
+  const pack = command('tar', '-C', '/', '-chf', '-', ...files.map((path) => path.slice(1)));
+  const unpack = ssh(host, 'umask 077 && tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
+  return [
+    files.length > 0 && `if ${name} lacks the key files, first run this on the host that printed the plan\n${pack} | ${unpack}`,
+    variables.length > 0 && `first export ${variables.join(', ')} there, and use the same shell for the restore`,
+    needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',
+    config !== undefined &&
+      `if it has its own configuration, ${command('--config', config)} can replace the flags for the store and the keys, also in the restore`,
+  ].filter((note) => note !== false);
+}
+
+export function copiedKeysNotes(peers: PeerSource | undefined): string[] {
+  if (peers === undefined || peers.files.length === 0) return [];
+  return ['if you copied key files to other hosts only for this restore, remove those copies'];
 }

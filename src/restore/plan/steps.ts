@@ -7,10 +7,11 @@ import { plural } from '../../util/plural.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv, STAGING_REMOVAL_NOTE } from './commands.ts';
-import { configureSteps, isInContainer } from './configure.ts';
+import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
 import { ADD_CERTIFICATES_NOTE, credentialsIn, deleteKeysSteps, type Etcdctl, etcdctlOnHost } from './delete-keys.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { restartCaches } from './restart-caches.ts';
+import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
@@ -21,6 +22,7 @@ const API_SERVERS = 'every host with an API server';
 export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: PlannedRevisionBump): PlanStep[] {
   return [
     ...fetchSteps(input, members),
+    ...proveReading(input, members),
     ...(input.host === undefined
       ? [stopOwnClients(input), stopMembers(input), ...restoreSteps(input, members)]
       : [...restoreSteps(input, members), ...remainingStops(input, input.host)]),
@@ -156,19 +158,8 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       commands: [member.restore],
       // If the expected output is the same for all members, it is printed only once.
       answer: `"restored ... into ${member.dataDir}"`,
-      notes: remoteHostNotes(input, member),
     }),
   );
-}
-
-function remoteHostNotes({ source, sourceFlags }: PlanInput, { here, fetch }: MemberPlan): string[] {
-  if (here === true) return [];
-  if (fetch.length > 0)
-    return source.encrypted && !sourceFlags.includes('--identity-file')
-      ? ['add --identity-file FILE, because this command does not read a configuration file that could provide the identity']
-      : [];
-  const config = configIn(sourceFlags);
-  return config === undefined ? [] : [`that host also needs ${config}; otherwise specify the store with --from`];
 }
 
 function configIn(flags: readonly string[]): string | undefined {
@@ -220,6 +211,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
         ...(losesTls(input, member.clientUrls) ? [LOST_TLS_NOTE] : []),
         `add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`,
         ...quotaNotes,
+        ...keptListenerNotes(input, member),
       ],
     }),
   );
@@ -313,7 +305,7 @@ function startClients(input: PlanInput): PlanStep {
   });
 }
 
-function cleanUp({ targets }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+function cleanUp({ targets, peers }: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const movesNothing = targets.every(({ occupied, walDir }) => occupied === false && walDir === undefined);
   const replaced = movesNothing ? [] : members.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir]);
   const formerDirectory = targets.find(({ here }) => here === true)?.movedFrom;
@@ -333,6 +325,7 @@ function cleanUp({ targets }: PlanInput, members: readonly MemberPlan[]): PlanSt
         : []),
       'look into each directory first: after a manual move, it may also contain backups or keys',
       ...(isStaged ? [STAGING_REMOVAL_NOTE] : []),
+      ...copiedKeysNotes(peers),
     ],
   });
 }

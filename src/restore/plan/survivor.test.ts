@@ -39,14 +39,14 @@ function commandsOf({ steps }: RestorePlan, name: string): string {
 describe("the plan to restore from a member's data directory", () => {
   test('writes the file after every etcd has stopped, and only then copies it to the other hosts', () => {
     const steps = names(plan(STOPPED));
-    expect(steps.slice(0, 5)).toEqual(['stop-clients', 'stop-others', 'save', 'fetch', 'restore']);
+    expect(steps.slice(0, 6)).toEqual(['prepare-hosts', 'stop-clients', 'stop-others', 'save', 'fetch', 'restore']);
     expect(steps.slice(-2)).toEqual(['accept', 'clean-up']);
     expect(commandsOf(plan(STOPPED), 'save')).toContain(`etcd-warden export /var/lib/etcd ${SAVED_DATA} --force`);
     expect(commandsOf(plan(STOPPED), 'fetch')).toContain(SAVED_DATA);
   });
 
   test('first backs up a running member, and stops it after all other members', () => {
-    expect(names(plan(RUNNING)).slice(0, 5)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
+    expect(names(plan(RUNNING)).slice(0, 6)).toEqual(['safety-copy', 'prepare-hosts', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
   });
 
@@ -54,7 +54,7 @@ describe("the plan to restore from a member's data directory", () => {
 
   test('copies the binary of an etcd that runs in a container, and tests the copy before anything is stopped', () => {
     const found = plan({ ...RUNNING, noEtcd: NO_ETCD }, { platform: 'kubeadm' });
-    expect(names(found).slice(0, 3)).toEqual(['safety-copy', 'keep-program', 'stop-clients']);
+    expect(names(found).slice(0, 4)).toEqual(['safety-copy', 'keep-program', 'prepare-hosts', 'stop-clients']);
     expect(commandsOf(found, 'keep-program')).toMatch(/cp \/proc\/71\/exe \/opt\/x\/etcd .* \/opt\/x\/etcd --version/u);
     expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
     expect(commandsOf(found, 'clean-up')).toContain('rm -r /opt/x');

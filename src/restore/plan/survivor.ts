@@ -8,9 +8,9 @@ import { ANY_ETCD, type BinarySupply, SAVED_DATA, type Survivor } from '../from-
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { MAKE_STAGING_DIR, STAGING_REMOVAL_NOTE } from './commands.ts';
-import { command } from './shell.ts';
+import { command, ssh } from './shell.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
-import { step } from './step.ts';
+import { step, whereOf } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;
@@ -23,15 +23,20 @@ export interface PlannedSurvivor extends Survivor {
   readonly backup: string;
   /** The `accept-cluster` command with its flags. Undefined if there is no store. */
   readonly accept: string | undefined;
+  /** The data is a copy, and its cluster keeps running at other addresses. */
+  readonly isCloned?: boolean;
 }
 
 /** Steps that write or copy the file. */
 const NEEDS_FILE: ReadonlySet<PlanStepName> = new Set(['fetch', 'export']);
 
+/** Steps for which this plan has its own. */
+const REPLACED: ReadonlySet<PlanStepName> = new Set(['prepare-hosts', 'stop-others']);
+
 export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): RestorePlan {
   const { steps } = plan;
   const moved = steps.filter(({ name }) => NEEDS_FILE.has(name));
-  const others = steps.filter(({ name }) => !NEEDS_FILE.has(name));
+  const others = steps.filter(({ name }) => !NEEDS_FILE.has(name) && !REPLACED.has(name));
   const stopAt = others.findLastIndex(({ name }) => name === 'stop-etcd' || name === 'stop-clients');
   const stop = others[stopAt];
   return {
@@ -39,6 +44,7 @@ export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): Rest
     steps: [
       ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor)]),
       ...binarySteps(survivor),
+      ...reachHosts(plan),
       ...(stop === undefined ? stopSurvivor(plan, survivor) : [...others.slice(0, stopAt), ...stopSteps(stop, survivor)]),
       save(survivor),
       ...moved,
@@ -58,6 +64,26 @@ function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
       'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
     ],
   });
+}
+
+/** No host can read the file before the stop, so these steps try what its copy and its restore need. */
+function reachHosts({ members }: RestorePlan): PlanStep[] {
+  const common = {
+    name: 'prepare-hosts',
+    title: 'check that the other hosts can receive and restore the data',
+    why: 'do not stop anything until this step has succeeded everywhere',
+    answer: '"ready"',
+  } as const;
+  const remote = members.filter(({ fetch }) => fetch.length > 0);
+  return remote.flatMap((member) => [
+    step({
+      ...common,
+      where: `this host, for ${member.name}`,
+      member: member.name,
+      commands: [`${ssh(member.host, `${MAKE_STAGING_DIR} && echo ready`)} < /dev/null`],
+    }),
+    step({ ...common, where: whereOf(member), member: member.name, commands: ['etcd-warden --version && echo ready'] }),
+  ]);
 }
 
 /** The step tests the binary before anything is stopped. */
@@ -101,19 +127,20 @@ function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurviv
 }
 
 /** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
-function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[] {
+function stopSteps(stop: PlanStep, { name, usedBy, isCloned }: PlannedSurvivor): PlanStep[] {
   const others: PlanStep = {
     ...stop,
     name: 'stop-others',
     title: 'stop the rest of the old cluster and keep it stopped',
     why: 'old members that restart can form a second cluster next to the new one, and clients would write to it',
     where: 'the host of each other member',
+    member: undefined,
     notes: [
       ...stop.notes,
       'if a host is unreachable, keep it powered off or disconnected from the network until its data directory has been moved away',
     ],
   };
-  if (stop.name !== 'stop-etcd') return [stop];
+  if (stop.name !== 'stop-etcd' || isCloned === true) return [stop];
   return usedBy !== undefined
     ? [
         others,
@@ -122,6 +149,7 @@ function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[
           title: `stop ${memberText(name)}`,
           why: STOP_REASON,
           where: 'this host',
+          member: undefined,
         },
       ]
     : [others];

@@ -9,6 +9,7 @@ import type { Platform } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
 import type { Step } from '../../step.ts';
 import type { BuilderChoice, BuildRequest, BuildTarget, EtcdMinor } from '../build/types.ts';
+import type { Replacement } from '../membership/types.ts';
 import type { PlannedJob } from './statefulset/types.ts';
 
 export interface PlanStore {
@@ -64,6 +65,8 @@ export interface PlanTarget extends BuildTarget {
   readonly clientUrls: readonly string[] | undefined;
   /** Set if the unit on this host shows them. Otherwise they follow from the client URLs. */
   readonly listenClientUrls?: readonly string[];
+  /** Set instead if the member gets a new address. */
+  readonly formerListenClientUrls?: readonly string[];
   /** The directories as etcd sees them in its container. */
   readonly inside?: Directories;
   /** The data directory that the member's etcd uses now, if the restore writes to another. */
@@ -118,6 +121,11 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly targets: readonly PlanTarget[];
   /** The members in the restored data. */
   readonly oldMembers?: readonly StoredMember[] | undefined;
+  readonly replacement?: Replacement | undefined;
+  /** The members have new peer URLs, but one needs the directory or the port of the etcd that runs on this host. */
+  readonly takesOverOriginal?: boolean;
+  /** Set if the plan is printed on a host, and has members on other hosts. */
+  readonly peers?: PeerSource | undefined;
   /** Set for the steps that follow a restore. */
   readonly host?: HostState | undefined;
   /** The configured client URLs of the old cluster. The new members often use the same URLs. */
@@ -138,6 +146,22 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly fromPod?: HostNeeds | undefined;
   /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
   readonly planPods?: ((input: PlanInput, revisions: PlannedRevisionBump) => PlanParts) | undefined;
+}
+
+/** How the other hosts read the backup without this host's configuration. It contains no secret. */
+export interface PeerSource {
+  /** They replace `sourceFlags`, and name no store that is a directory. */
+  readonly flags: readonly string[];
+  /** The keys and CA certificates that those flags name. */
+  readonly files: readonly string[];
+  /** The environment variables for the keys that are not in a file. */
+  readonly variables: readonly string[];
+  /** This host has no key for the store. It may use a profile or an instance role. */
+  readonly needsOwnLogin: boolean;
+  /** The configuration file that the flags stand for. */
+  readonly config: string | undefined;
+  /** The parts of the change log that are only in directories on this host. */
+  readonly segments: readonly Pick<PlanStore, 'address' | 'objects'>[];
 }
 
 /** What a host needs in place of a pod's files. */

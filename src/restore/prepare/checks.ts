@@ -62,7 +62,7 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
 function probeMembers(draft: RestoreDraft, rules: PurposeRules, inputs: RestoreInputs, signal: AbortSignal): Promise<RunningCheck> {
   // Send certificates that were found on this host only to the members of this host's cluster.
   const isLocalCluster = draft.locations.platform.local !== undefined;
-  const ownPeers = isLocalCluster ? draft.oldMembers.flatMap(({ peerUrls }) => peerUrls) : [];
+  const ownPeers = isLocalCluster ? [...draft.oldMembers, ...draft.members.replacement.members].flatMap(({ peerUrls }) => peerUrls) : [];
   return checkRunningMembers({
     ...rules.probe,
     authenticateTo: inputs.isDetected === true ? ownPeers : undefined,
@@ -77,9 +77,10 @@ function predictBuilder({ request, opened }: RestoreDraft, signal: AbortSignal):
 }
 
 async function findEveryTarget(draft: RestoreDraft, signal: AbortSignal): Promise<readonly PlannedTarget[]> {
-  const { options, locations, members, oldMembers } = draft;
+  const { options, locations, members } = draft;
   if (options.purpose.kind === 'pod-plan') return options.purpose.targets;
-  return planTargets(locations, members.initialCluster, { names: members.names, oldMembers }, signal);
+  const isNewClone = members.replacement.original.length > 0 && members.replacement.members.length === 0;
+  return planTargets(locations, members.initialCluster, { names: members.names, oldMembers: members.known, isNewClone }, signal);
 }
 
 /** @returns the refusal if a directory cannot be used, or its disk is too small */

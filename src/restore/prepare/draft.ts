@@ -9,17 +9,13 @@ import { usageError } from '../../errors.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { deriveToken, newCluster } from '../build/identity.ts';
-import type { ResolvedMembers } from '../build/targets.ts';
 import type { BuildRequest, Content } from '../build/types.ts';
 import type { ChosenMinor } from '../build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
+import type { ChosenMembers } from './choose-members.ts';
 import { findUserOfData, readUnitNeeds } from './etcd-unit.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
-
-export interface ChosenMembers extends ResolvedMembers {
-  readonly origin: 'options' | 'backup';
-}
 
 export interface RestoreChoices {
   readonly options: RestoreOptions;

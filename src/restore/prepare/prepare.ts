@@ -1,14 +1,15 @@
 /** Decides everything about a restore before anything is written: the backup, the new cluster, and all reasons to refuse. */
 import type { JobContext } from '../../context.ts';
-import type { StoredMember } from '../../mvcc/members.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
+import { listInstances } from '../../platform/instances/list.ts';
 import { parseOwner } from '../build/directory/owner.ts';
 import { refuseControlCharacters } from '../build/control-characters.ts';
 import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
-import { membersFromBackup, requireLocalMember, requireNamedMembers, resolveMembers } from '../build/targets.ts';
+import { requireLocalMember, resolveMembers } from '../build/targets.ts';
 import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
 import { checkDraft } from './checks.ts';
-import { type ChosenMembers, draftRestore } from './draft.ts';
+import { chooseMembers } from './choose-members.ts';
+import { draftRestore } from './draft.ts';
 import { mayHaveLeases } from './leases.ts';
 import { type OpenedSource, openSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
@@ -29,15 +30,17 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
 
   const opened = await openSource(options, inputs, context);
   try {
-    const members = chooseMembers(options, opened.summary?.members ?? []);
+    const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
+    const members = await chooseMembers(options, opened, withInstances, context.signal);
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
-    const draft = await draftRestore({ options, opened, members, minor, owner }, inputs, context);
+    const draft = await draftRestore({ options, opened, members, minor, owner }, withInstances, context);
     const checked = await checkDraft(draft, inputs, context);
     return {
       ...checked,
       request: draft.request,
       platform: draft.locations.platform,
       clusterIds: draft.clusterIds,
+      replacement: members.replacement,
       minor,
       chosen: opened.chosen,
       survivor: opened.survivor,
@@ -62,17 +65,6 @@ function validateOptions({ purpose, members, source, dataDir, walDir }: RestoreO
   for (const path of [file, dataDir, walDir]) {
     if (path !== undefined) refuseControlCharacters(path, 'the path');
   }
-}
-
-/** Only a plan defaults to the members of the backup. */
-function chooseMembers({ purpose, members }: RestoreOptions, oldMembers: readonly StoredMember[]): ChosenMembers {
-  if (isPlan(purpose)) {
-    const fromBackup = membersFromBackup(members, oldMembers);
-    if (fromBackup !== undefined) return { ...resolveMembers(fromBackup), origin: 'backup' };
-  } else {
-    requireNamedMembers(members, oldMembers);
-  }
-  return { ...resolveMembers(members), origin: 'options' };
 }
 
 /** Chooses the etcd release for which the data directories are written. */

@@ -4,8 +4,9 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
+import { command } from '../../util/quote.ts';
 import type { CheckOptions } from '../build/directory/check.ts';
-import { fewerMembersNotes } from '../build/targets.ts';
+import { fewerMembersNotes, previousInitialCluster } from '../build/targets.ts';
 import type { NewCluster } from '../build/types.ts';
 import type { RunningOptions } from '../running-members.ts';
 import type { RestoreDraft } from './draft.ts';
@@ -88,7 +89,13 @@ function podPlanRules(draft: RestoreDraft, access: ClusterAccess | undefined): P
 }
 
 function memberNotesOf({ members, oldMembers }: RestoreDraft): string[] {
-  const notes = fewerMembersNotes(members, oldMembers);
+  if (members.origin === 'cluster') {
+    const ofBackup = previousInitialCluster(oldMembers);
+    const flag = command('--initial-cluster', ofBackup ?? 'NAME=PEER-URL,...');
+    return [`the plan uses the members that the cluster has now. To restore those of the backup instead, use \`${flag}\``];
+  }
+  // A warning names the members that are left out.
+  const notes = members.replacement.omitted.length > 0 ? [] : fewerMembersNotes(members, oldMembers);
   if (members.origin === 'backup' && members.initialCluster.size > 1)
     notes.push('the plan uses the members and addresses of the backup: to change them, use --initial-cluster');
   return notes;

@@ -14,6 +14,7 @@ import type { Store } from '../../store/types.ts';
 import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import type { BackupSelector } from '../choose-backup.ts';
 import type { LocationOptions } from '../locate.ts';
+import type { Replacement } from '../membership/types.ts';
 import type { RunningCheck } from '../running-members.ts';
 import type { PlannedTarget } from './purpose.ts';
 
@@ -82,6 +83,7 @@ export interface PreparedRestore {
   readonly doubt: WardenError | undefined;
   /** All members of the new cluster, including those on other hosts. */
   readonly everyTarget: readonly PlannedTarget[];
+  readonly replacement: Replacement;
   /** False if no configured endpoint responds, so that querying the old cluster would be useless. */
   readonly responding: boolean;
   /** What runs at the addresses of the new cluster. Its refusal is also among {@link refusals}. */

@@ -138,7 +138,7 @@ describe('restore --plan', () => {
     await expect.poll(first, { timeout: 60_000 }).toEqual([expect.stringMatching(/^etcd-warden backup /)]);
   });
 
-  test('uses the data directory of the local etcd, and says if the member has moved since the backup', async () => {
+  test('uses the data directory of the local etcd, and the new address of a member that has moved since the backup', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const taken = join(directory, 'of-one');
     const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', directory];
@@ -148,7 +148,8 @@ describe('restore --plan', () => {
     const [id] = (await cluster.etcdctl(['member', 'list'])).split(',');
     await cluster.etcdctl(['member', 'update', id!, '--peer-urls=http://127.0.0.1:1']);
     const { text } = await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access);
-    expect(text.replaceAll(/\s+/g, ' ')).toContain('To restore those members instead, use `--initial-cluster m1=http://127.0.0.1:1`');
+    expect(text).toContain('--member m1 --initial-cluster m1=http://127.0.0.1:1 ');
+    expect(text.replaceAll(/\s+/g, ' ')).toContain(`of the backup instead, use \`--initial-cluster m1=${cluster.members[0]!.peer}\``);
     expect(text).not.toContain('refused');
   });
 

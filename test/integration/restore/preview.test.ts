@@ -110,7 +110,7 @@ describe('with the running cluster', () => {
     const { code, text } = await call(...flags, '--plan');
     expect(code).toBe(0);
     expect(text).toMatch(/would bring back\s+2\s+keys,\s+revert\s+1\s+key\s+and\s+remove\s+3\s+keys/);
-    expect(text.indexOf('PersistentVolume')).toBeLessThan(text.indexOf('1. stop'));
+    expect(text.indexOf('PersistentVolume')).toBeLessThan(text.indexOf('1. check'));
     // Excluded keys disappear too.
     expect(linesOf(await preview(0, ...flags, '--without', '/registry/configmaps/'))).toContain('gone ConfigMap shop kept');
     expect(linesOf(await preview(0, ...flags, '--limit', '0'))).toEqual([]);

@@ -1,6 +1,6 @@
 /** Plan inputs as a prepared restore has them: three members, one of them on this host, and a backup of `main` in a directory. */
 import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
-import type { PlanInput, PlanSource } from '../../../src/restore/plan/types.ts';
+import type { PeerSource, PlanInput, PlanSource } from '../../../src/restore/plan/types.ts';
 import type { Content } from '../../../src/restore/build/types.ts';
 
 export const PLANNED_ID = '20261122T100000123Z-k3f9qa';
@@ -34,6 +34,10 @@ export function plannedSource(changes: Partial<PlanSource> = {}): PlanSource {
     ],
     ...changes,
   };
+}
+
+export function plannedPeers(changes: Partial<PeerSource>): PeerSource {
+  return { flags: [], files: [], variables: [], needsOwnLogin: false, config: undefined, segments: [], ...changes };
 }
 
 /** @param members in the format of `--initial-cluster` */
@@ -71,6 +75,7 @@ export function plannedInput(
     owner: undefined,
     acceptSuspect: false,
     sourceFlags: ['--from', '/var/backups/etcd'],
+    peers: plannedPeers({ flags: source.cluster === undefined ? [] : ['--cluster', source.cluster] }),
     accessFlags: [],
     ...changes,
   };

@@ -1,0 +1,106 @@
+/** Adapts a plan to old members that get no restored data: it keeps omitted members stopped, and leaves a clone's original alone. */
+import type { MemberAddresses } from '../../etcd/cluster/address-probes.ts';
+import { memberLocation } from '../../step.ts';
+import { plural } from '../../util/plural.ts';
+import { compareNames } from '../../util/values.ts';
+import { previousInitialCluster } from '../build/targets.ts';
+import { command, hostOf } from './shell.ts';
+import { EACH_MEMBER_HOST, whereOf } from './step.ts';
+import type { MemberPlan, PlanInput, PlanStep, PlanStepName } from './types.ts';
+
+export function omittedMemberWarnings({ replacement }: PlanInput): string[] {
+  if (replacement === undefined || replacement.omitted.length === 0) return [];
+  const { members, omitted } = replacement;
+  const them = plural(omitted.length, 'it', 'them');
+  const risk = `${namesOf(omitted)} of the old cluster MUST STAY STOPPED: this restore leaves ${them} out, so clients would get the old data from ${them}`;
+  const hasVoters = omitted.some(({ isLearner }) => !isLearner);
+  const all = hasVoters ? previousInitialCluster(members) : undefined;
+  return [all === undefined ? risk : `${risk}. To restore all members, use \`${command('--initial-cluster', all)}\``];
+}
+
+export function withOldMembers(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): readonly PlanStep[] {
+  const { omitted = [], original = [] } = input.replacement ?? {};
+  const isAfterRestore = input.host !== undefined;
+  if (isAfterRestore || omitted.length + original.length === 0) return steps;
+  return steps.flatMap((each) => {
+    const stops = each.name === 'stop-etcd' ? omitted.map((member) => stopOmitted(each, member)) : [];
+    const own = onRestoredHosts(each, input, members);
+    return [...stops, original.length === 0 ? own : sparingOriginal(own, original)];
+  });
+}
+
+function stopOmitted(stop: PlanStep, { name, peerUrls }: MemberAddresses): PlanStep {
+  return {
+    ...stop,
+    name: 'stop-others',
+    title: 'stop the members that are not restored, and keep them stopped',
+    why: 'they would serve the old data next to the new cluster. With a quorum of their own, they would also accept writes',
+    where: memberLocation(name, hostOf(peerUrls[0] ?? '')),
+    member: name,
+    notes: [
+      ...stop.notes,
+      'a reboot must not start it either. If its host is unreachable, keep that host off. To add it to the new cluster later, see docs/members.md',
+    ],
+  };
+}
+
+/** Names the hosts, because "each member" could also mean the old ones. */
+function onRestoredHosts(planned: PlanStep, { platform }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+  // On kubeadm, each API server uses the etcd of its own host.
+  const needsOwnEtcd = platform === 'kubeadm' && planned.name === 'start-clients' && planned.commands.length > 0;
+  if (planned.where !== EACH_MEMBER_HOST && !needsOwnEtcd) return planned;
+  const [only, another] = members;
+  if (only !== undefined && another === undefined) return { ...planned, where: whereOf(only), member: only.name };
+  return { ...planned, where: `each restored member's host (${namesOf(members)})` };
+}
+
+const INTERRUPTING: ReadonlySet<PlanStepName> = new Set(['stop-clients', 'stop-etcd', 'restart-caches']);
+
+function sparingOriginal(planned: PlanStep, original: readonly MemberAddresses[]): PlanStep {
+  if (!INTERRUPTING.has(planned.name)) return planned;
+  const urls = original.flatMap(({ peerUrls }) => peerUrls).join(', ');
+  return {
+    ...planned,
+    title: planned.name === 'stop-etcd' ? 'stop any etcd that uses the addresses or directories of the new members' : planned.title,
+    notes: [...planned.notes, `this is not for the cluster at ${urls} or its clients: it keeps running beside the restored one`],
+  };
+}
+
+/**
+ * For a host on which etcd runs. A clone with its own directory and port must not take over the original's unit or pod.
+ * Without them, the restored member is no clone, and replaces that etcd.
+ */
+export function besideOriginal(input: PlanInput): PlanInput {
+  const { cluster, targets, replacement, apiServer } = input;
+  const { original = [], members: replaced = [] } = replacement ?? {};
+  const local = targets.filter(({ here }) => here === true);
+  const usedPorts = new Set(original.flatMap(({ peerUrls }) => peerUrls.map(portOf)));
+  const hasOwnPorts = cluster.members.every(({ peerUrls }) => !peerUrls.some((url) => usedPorts.has(portOf(url))));
+  const hasOwnDirectories = local.every(({ movedFrom }) => movedFrom !== undefined);
+  const isNewClone = original.length > 0 && replaced.length === 0;
+  if (!isNewClone || local.length === 0) return input;
+  if (!hasOwnPorts || !hasOwnDirectories) return { ...input, replacement: undefined, takesOverOriginal: true };
+  return {
+    ...input,
+    platform: 'plain',
+    platformReason: 'the etcd on this host keeps running, and the restored cluster gets other ports and directories',
+    apiServer: apiServer && { usesThisEtcd: false, uses: apiServer.usesThisEtcd ? 'the original' : apiServer.uses },
+    targets: targets.map(({ member, dataDir, walDir, here, occupied }) => ({
+      member,
+      dataDir,
+      walDir,
+      here,
+      occupied,
+      clientUrls: undefined,
+    })),
+  };
+}
+
+function portOf(url: string): string {
+  return url.slice(url.lastIndexOf(':') + 1);
+}
+
+function namesOf(members: readonly { readonly name: string }[]): string {
+  const names = members.map(({ name }) => name);
+  return names.toSorted(compareNames).join(', ');
+}
