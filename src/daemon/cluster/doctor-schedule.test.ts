@@ -40,6 +40,17 @@ describe('scheduled doctor runs', () => {
     expect(jobs.started[1]!.job.request).toMatchObject({ memory: { figures: { a: { atMs: 1 } } } });
   });
 
+  test('start once the cluster has been accepted', async () => {
+    const { it, jobs } = doctorSchedule();
+    it.tick(START, { ...listed, unaccepted: { lineage: 'l2', clusterId: 'b2' } });
+    await settle();
+    jobs.started[0]!.resolve(doctorResult('writes-left-behind'));
+    await settle();
+    it.tick(START + 1000, listed);
+    await settle();
+    expect(jobs.started).toHaveLength(2);
+  });
+
   test('start soon after an alarm is raised, because they determine how to clear it', async () => {
     const { it, jobs } = doctorSchedule();
     it.tick(START, listed);

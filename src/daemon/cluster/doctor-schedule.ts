@@ -6,7 +6,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
-import type { StoredBackups } from './post-backup/stored-backups.ts';
+import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordDoctorRun } from './job-metrics.ts';
@@ -30,6 +30,7 @@ export class DoctorSchedule {
   /** The alarms last seen. Only a doctor run can determine how to clear them. */
   #alarms = '';
   #runSoon = false;
+  #awaitedAcceptance = false;
   /** The message of the last failure, which is logged once. */
   #failure: string | undefined;
   /** Incremented when the endpoints may point to a different cluster. */
@@ -73,6 +74,9 @@ export class DoctorSchedule {
 
   /** @returns when to call this again */
   tick(nowMs: number, stored: StoredBackups): number {
+    // `accept-cluster` also resolves findings of the last doctor run.
+    if (this.#awaitedAcceptance && !awaitsAcceptance(stored)) this.#runSoon = true;
+    this.#awaitedAcceptance = awaitsAcceptance(stored);
     const nextMs = this.#work.tick(nowMs, (slotMs = -Infinity) => {
       if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined || !this.#config.backup.enabled)) return undefined;
       this.#startedMs = nowMs;

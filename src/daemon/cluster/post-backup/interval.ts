@@ -1,7 +1,7 @@
 /** Decides when the post-backup tasks run although no backup has ended. Pure. */
 import { windowAt } from '../../../config/time-window.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
-import { hasStoreError, hasUnlistedStore, type StoredBackups } from './stored-backups.ts';
+import { awaitsAcceptance, hasStoreError, hasUnlistedStore, type StoredBackups } from './stored-backups.ts';
 
 const INTERVAL_MS = 60 * 60_000;
 /** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
@@ -13,6 +13,8 @@ const STANDBY_INVENTORIES_PER_MAX_AGE = 4;
 /** A standby without a recent backup is unready until it has listed the next backup of the active daemon. */
 const UNREADY_STANDBY_INTERVAL_MS = 60_000;
 const MIN_INTERVAL_MS = 10_000;
+/** `accept-cluster` writes only to the stores, and the operator then waits for the daemon to become ready. */
+const ACCEPTANCE_INTERVAL_MS = 30_000;
 
 interface IntervalFacts {
   readonly isActiveDaemon: boolean;
@@ -29,6 +31,11 @@ export function taskIntervalMsOf({ inventory, newest }: StoredBackups, { isActiv
   const hasRecentBackup = newest !== undefined && nowMs - newest.timeMs <= maxAgeMs;
   const limitMs = hasRecentBackup || isUnreachable ? intervalMs : UNREADY_STANDBY_INTERVAL_MS;
   return Math.min(limitMs, Math.max(MIN_INTERVAL_MS, maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
+}
+
+/** Returns the interval of the inventories that run without the other tasks. */
+export function inventoryIntervalMsOf(stored: StoredBackups): number {
+  return awaitsAcceptance(stored) && !hasUnlistedStore(stored.inventory) ? ACCEPTANCE_INTERVAL_MS : Infinity;
 }
 
 /** Whether the proof window has opened since the last run while backups are waiting for a proof. */

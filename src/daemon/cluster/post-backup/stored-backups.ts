@@ -91,6 +91,11 @@ export function newer(a: InventoryBackup | undefined, b: InventoryBackup | undef
   return a.timeMs >= b.timeMs ? a : b;
 }
 
+/** Whether the daemon asks the operator for `accept-cluster`. */
+export function awaitsAcceptance({ unaccepted, inventory }: StoredBackups): boolean {
+  return unaccepted !== undefined || inventory?.mismatch !== undefined;
+}
+
 export function hasUnlistedStore(inventory: BackupInventory | undefined): boolean {
   return inventory?.stores.some(({ error }) => error !== undefined) === true;
 }

@@ -39,6 +39,21 @@ async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): Ret
 }
 
 describe('post-backup tasks', () => {
+  test('notice accept-cluster within 30 seconds, with inventories alone, and then stop polling', async () => {
+    const stores = { isAccepted: false };
+    const list = (): unknown => inventoryResult(START, stores.isAccepted ? {} : { unaccepted: { lineage: 'l2', clusterId: 'b2' } });
+    const { clock, jobs } = await run({
+      answer: (job) => (job.kind === 'survey' ? list() : job.kind === 'backup' ? backupResult() : undefined),
+    });
+    await clock.advance(5 * MINUTE + 10_000);
+    stores.isAccepted = true;
+    jobs.started.length = 0;
+    await clock.advance(30_000);
+    expect(jobs.kinds()).toEqual(['survey']);
+    await clock.advance(5 * MINUTE);
+    expect(jobs.kinds()).toEqual(['survey']);
+  });
+
   test('build the key index after each backup, and retry until it exists or cannot be built', async () => {
     const failure = (code: string): unknown => [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error: { code, message: 'no' } }];
     const results = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];

@@ -12,7 +12,7 @@ import { isActive } from '../leader-election.ts';
 import { ChangeLogTask } from './change-log.ts';
 import { taskContextOf, type TaskContext } from './context.ts';
 import { CopyTask } from './copies.ts';
-import { hasProofWindowOpened, taskIntervalMsOf } from './interval.ts';
+import { hasProofWindowOpened, inventoryIntervalMsOf, taskIntervalMsOf } from './interval.ts';
 import { InventoryTask } from './inventory.ts';
 import { KeyIndexTask } from './key-indexes.ts';
 import { ProofTask } from './proofs.ts';
@@ -34,9 +34,10 @@ export class PostBackupTasks {
   readonly #changeLog: ChangeLogTask;
   readonly #copies: CopyTask;
   #config: ClusterConfig;
-  #running: Promise<void> | undefined;
+  #running: Promise<unknown> | undefined;
   #rerunRequested = false;
   #startedMs = -Infinity;
+  #endedMs = 0;
 
   /**
    * @param relatedClusterId returns the ID of the running cluster, if it took part in a recovery
@@ -136,21 +137,30 @@ export class PostBackupTasks {
       maxAgeMs: this.#config.backup.maxAgeMs,
       nowMs: this.#context.clock.now(),
     });
+    const nextInventoryMs = this.#endedMs + inventoryIntervalMsOf(this.stored);
     if (this.#isDue(nowMs, intervalMs)) this.start();
-    return this.#startedMs + intervalMs;
+    else if (nowMs >= nextInventoryMs) this.#running = this.#track(this.#inventory.run());
+    const nextRunMs = this.#startedMs + intervalMs;
+    return nextInventoryMs > nowMs ? Math.min(nextRunMs, nextInventoryMs) : nextRunMs;
   }
 
   /** If the tasks are already running, they run once more afterwards. */
   start(): void {
-    const { clock, logger, wake } = this.#context;
+    const { clock } = this.#context;
     if (!this.#mayRun) return;
     this.#startedMs = clock.now();
     if (this.#inventory.isDue) void this.#inventory.limitWait();
     this.#rerunRequested = true;
-    this.#running ??= this.#runWhileRequested()
+    this.#running ??= this.#track(this.#runWhileRequested());
+  }
+
+  #track(run: Promise<unknown>): Promise<unknown> {
+    const { clock, logger, wake } = this.#context;
+    return run
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a post-backup task'))
       .finally(() => {
         this.#running = undefined;
+        this.#endedMs = clock.now();
         // A request may have arrived after the loop had ended.
         if (this.#rerunRequested) this.start();
         wake();
