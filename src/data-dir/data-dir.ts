@@ -11,6 +11,7 @@ import { type Damage, findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { databaseOf, isHoldLink } from './hold-link.ts';
 import { findProcessUsing } from './in-use.ts';
+import { findMemberDirectory } from './member-directory.ts';
 import { mountIn, readMounts } from '../util/mounts.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
@@ -58,7 +59,7 @@ export async function inspectDataDir(paths: DataPaths, signal: AbortSignal): Pro
 }
 
 export function walDirectoryOf({ dataDir, walDir }: DataPaths): string {
-  return walDir ?? join(dataDir, 'member', 'wal');
+  return walDir ?? join(findMemberDirectory(dataDir), 'wal');
 }
 
 /** An empty WAL directory is not data: etcd replaces it when it starts. */

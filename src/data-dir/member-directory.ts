@@ -1,8 +1,16 @@
 /** On a mount point, only the `member` directory is moved aside, and it gets another name. */
+import { existsSync } from 'node:fs';
 import { mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { exists } from './files.ts';
+import { isMovedAway } from './moved-away.ts';
+
+/** Returns the directory with `snap` and `wal`: `member` in a data directory, or the path itself if that was moved aside. */
+export function findMemberDirectory(path: string): string {
+  const isRenamedMember = isMovedAway(resolve(path)) && existsSync(join(path, 'snap'));
+  return isRenamedMember ? path : join(path, 'member');
+}
 
 export function isMemberDirectory(path: string): Promise<boolean> {
   return exists(join(path, 'snap', 'db')).catch(() => false);

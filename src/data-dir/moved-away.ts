@@ -19,3 +19,8 @@ export function moveReasonOf(name: string): MoveReason {
 export function stampOf(date: Date): string {
   return date.toISOString().replace(/[-:]|\.\d+/g, '');
 }
+
+/** Formats that time for an operator, for example `2026-11-23 01:02 UTC`. */
+export function stampText(stamp: string): string {
+  return stamp.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d).*$/, '$1-$2-$3 $4:$5 UTC');
+}

@@ -2,6 +2,7 @@
 import { diagnoseHost } from '../doctor/host/diagnose.ts';
 import { hex } from '../etcd/ids.ts';
 import { inspectDataDir } from '../data-dir/data-dir.ts';
+import { readAttempts } from '../platform/attempts/read.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
 import { listClaims } from '../backup/succession/claims.ts';
@@ -14,7 +15,9 @@ import { withControlPlane } from './control-plane.ts';
 import { decide, type Plan } from './decide/decide.ts';
 import { joinHostOf, joinStartOf } from './decide/join.ts';
 import { isUnreachable, ownClusterOf } from './decide/members.ts';
+import { isOvertaken } from './decide/progress.ts';
 import type { Command, Facts, GatheredFacts, HostFacts, Observation } from './decide/types.ts';
+import { waysFurtherBack } from './earlier-attempts.ts';
 import { compareWithMember } from './history.ts';
 import { listOldData } from './host/old-data.ts';
 import { serviceOf } from './host/service.ts';
@@ -106,12 +109,13 @@ async function readRecorded(journal: SavedJournal | undefined, context: RecoverC
   return { claims, successions: [...storedSuccessions(context), ...(journal === undefined ? [] : withdrawnOf(journal))] };
 }
 
-async function readHostFacts({ member, journal, controlPlane }: PlanRequest, context: RecoverContext): Promise<HostFacts> {
+async function readHostFacts({ command, member, journal, controlPlane }: PlanRequest, context: RecoverContext): Promise<HostFacts> {
   const { inputs, signal } = context;
   const { name, dataDir, hasData, identity } = member;
   const service = serviceOf(member);
   const launch = await service.readLaunch(signal).catch(() => undefined);
   const files = await inspectDataDir(member, signal).catch(() => undefined);
+  const hasLostOldData = journal?.member.hasData === true && (await listOldData(journal)).length === 0;
   return {
     name,
     dataDir: member.pod?.claim ?? dataDir,
@@ -122,7 +126,9 @@ async function readHostFacts({ member, journal, controlPlane }: PlanRequest, con
     forcesNewCluster: launch !== undefined && isSet(launch, 'force-new-cluster'),
     hasDamagedFiles: files?.damageCode !== undefined,
     controlPlane,
-    hasLostOldData: journal?.member.hasData === true && (await listOldData(journal)).length === 0,
+    hasLostOldData,
+    isOvertaken: isOvertaken(journal, { clusterId: identity?.clusterId, hasLostOldData }),
+    waysBack: command.mode === 'undo' ? waysFurtherBack(await readAttempts(member), journal) : [],
     hasStores: inputs.stores.length > 0,
     newestBackup: newestBackupIn(context),
     backedUp: inputs.catalog?.backups.map(({ manifest }) => manifest.clusterId),

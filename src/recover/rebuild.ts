@@ -141,7 +141,7 @@ export async function buildMember(
             ? 'run the same command again, with --etcd and an etcd binary of the same release'
             : "the StatefulSet's image must have an etcd of the same release on its PATH",
         );
-      const performed = await performRestore(prepared, { stores: [], loss: journal.loss }, context);
+      const performed = await performRestore(prepared, { stores: [], loss: journal.loss, isRecovery: true }, context);
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
       warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));

@@ -9,6 +9,7 @@ import type { Succession } from '../format/succession.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
+import { readAttempts } from '../platform/attempts/read.ts';
 import { isSet, settingOf } from '../platform/settings.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import type { RecoverContext } from './context.ts';
@@ -97,7 +98,7 @@ export function takeBackSteps(journal: SavedJournal, recorded: Recorded): Recove
 function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoStepName, StepWork<SavedJournal>> {
   const { member } = journal;
   const host = hostWorkOf(member);
-  return {
+  const work: Record<UndoStepName, StepWork<SavedJournal>> = {
     'undo-stop-clients': host['stop-clients'],
     'undo-leave': {
       title: `remove ${memberText(member.name)} from the new cluster`,
@@ -114,6 +115,15 @@ function undoWorkOf(journal: SavedJournal, request: UndoRequest): Record<UndoSte
       run: (_, context) => startOld(journal, request, context),
     },
     'undo-start-clients': host['start-clients'],
+  };
+  if (journal.keepsData !== true) return work;
+  return {
+    ...work,
+    'undo-restore': {
+      title: `put etcd's client addresses back, and leave ${member.dataDir} as it is`,
+      run: (_, { signal }) => leavePrivateAddress(journal, signal).then(() => []),
+    },
+    'undo-start-etcd': { title: 'start etcd, if it has data', run: (_, context) => startOnPresentData(journal, request, context) },
   };
 }
 
@@ -182,6 +192,18 @@ async function startOld(journal: SavedJournal, request: UndoRequest, context: Re
   return [
     failure === undefined ? `started the old member ${member.name}` : { warning: `the old member ${member.name} is down: ${failure}` },
   ];
+}
+
+async function startOnPresentData(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<StepNote[]> {
+  const { member } = journal;
+  const { current } = await readAttempts(member);
+  if (current === undefined) {
+    await serviceOf(member).release?.(context.signal);
+    return [{ warning: `etcd stays stopped, because ${member.dataDir} has no data` }];
+  }
+  if (current.clusterId === member.identity?.clusterId) return startOld(journal, request, context);
+  const failure = await tryStart(member, context.signal);
+  return [failure === undefined ? `started ${member.label}` : { warning: `${member.label} is down: ${failure}` }];
 }
 
 async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: UndoRequest, context: RecoverContext): Promise<void> {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../test/support/backups/backups.ts';
 import { sampleRestore } from '../../test/support/backups/manifests.ts';
+import { succession } from '../../test/support/recovery-facts.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
@@ -49,4 +50,9 @@ test('a restore is refused if its cluster has a backup, unless the cluster is ru
   });
   expect(findEarlierRestore(all, { ...defaults, running: true })).toEqual({ notes: [] });
   expect(findEarlierRestore(all, { ...defaults, tokenGiven: true })).toEqual({ notes: [] });
+});
+
+test('a restore is refused if a recovery has replaced its cluster, even without a backup of it', () => {
+  const facts = [{ kind: 'succession', record: succession({ predecessor: clusterId }) }] as unknown as Catalog['facts'];
+  expect(findEarlierRestore({ backups: [], facts }, defaults).refusal?.hint).toContain('--attempt 2');
 });

@@ -4,6 +4,7 @@
  * history. Pure.
  */
 import { restoreRecordsIn } from '../catalog/generations/announcements.ts';
+import { successionsOf } from '../catalog/generations/successions.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { refused, WardenError } from '../errors.ts';
 
@@ -27,13 +28,21 @@ export function findEarlierRestore(
 ): { readonly refusal?: WardenError; readonly notes: readonly string[] } {
   if (running || tokenGiven) return { notes: [] };
   const hint = `use --attempt ${attempt + 1} on every host to create a cluster with different IDs`;
-  const backup = backups.findLast(({ manifest }) => manifest.clusterId === clusterId);
-  if (backup !== undefined) {
-    const message = `this restore creates cluster ${clusterId}, which has already run: ${backup.id} is a backup of it`;
+  const evidence = evidenceOfRun({ backups, facts }, clusterId);
+  if (evidence !== undefined) {
+    const message = `this restore creates cluster ${clusterId}, which has already run: ${evidence}`;
     return { notes: [], refusal: refused(message, hint) };
   }
   const same = restoreRecordsIn(everyRestore).filter((record) => record.clusterId === clusterId);
   const [first] = same.map(({ time }) => time).toSorted();
   if (first === undefined || now.getTime() - Date.parse(first) < SAME_RESTORE_WINDOW_MS) return { notes: [] };
   return { notes: [`the same restore was run at ${first}. If a member of that cluster was ever started, ${hint}`] };
+}
+
+/** Returns what shows in the stores that a cluster has run. The backups of a superseded cluster would not even count. */
+export function evidenceOfRun(catalog: Pick<Catalog, 'backups' | 'facts'>, clusterId: string): string | undefined {
+  const backup = catalog.backups.findLast(({ manifest }) => manifest.clusterId === clusterId);
+  if (backup !== undefined) return `${backup.id} is a backup of it`;
+  const recovery = successionsOf(catalog).findLast(({ predecessor }) => predecessor === clusterId);
+  return recovery && `a recovery replaced it at ${recovery.time}`;
 }

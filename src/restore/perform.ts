@@ -28,7 +28,11 @@ export interface PerformedRestore {
 /** @throws WardenError the first refusal, before anything is changed */
 export async function performRestore(
   prepared: PreparedRestore,
-  { stores, loss }: Pick<PerformedRestore, 'loss'> & { readonly stores: readonly Store[] },
+  {
+    stores,
+    loss,
+    isRecovery = false,
+  }: Pick<PerformedRestore, 'loss'> & { readonly stores: readonly Store[]; readonly isRecovery?: boolean },
   context: JobContext,
 ): Promise<PerformedRestore> {
   const [refusal] = prepared.refusals;
@@ -39,7 +43,7 @@ export async function performRestore(
   });
   const { announced, warnings } = await announce(built, stores, context);
   const { source, cluster } = prepared.request;
-  const peerUrlWarnings = localPeerUrlWarnings(cluster);
+  const peerUrlWarnings = localPeerUrlWarnings(cluster, isRecovery);
   const wasLocal = prepared.summary?.members.every(({ peerUrls }) => areLocal(peerUrls)) === true;
   return {
     built,
@@ -61,11 +65,13 @@ function buildWarnings({ database }: BuildResult, sourceName: string): string[] 
 }
 
 /** Without a peer URL the member gets etcd's default, which is then stored in the database. */
-function localPeerUrlWarnings({ members }: NewCluster): string[] {
+function localPeerUrlWarnings({ members }: NewCluster, isRecovery: boolean): string[] {
   const [only, another] = members;
   if (only === undefined || another !== undefined || !areLocal(only.peerUrls)) return [];
+  // `recover` takes the peer URL from etcd's settings.
+  const withFlag = isRecovery ? '' : 'restore with --initial-advertise-peer-urls http://HOST:2380, or ';
   return [
-    `member ${only.name} has the peer URL ${only.peerUrls.join(', ')}, so no other host can join it. To add members later, restore with --initial-advertise-peer-urls http://HOST:2380, or run \`${command('etcdctl', 'member', 'update', hex(only.id), '--peer-urls=http://HOST:2380')}\` once it is running`,
+    `member ${only.name} has the peer URL ${only.peerUrls.join(', ')}, so no other host can join it. To add members later, ${withFlag}run \`${command('etcdctl', 'member', 'update', hex(only.id), '--peer-urls=http://HOST:2380')}\` once it is running`,
   ];
 }
 

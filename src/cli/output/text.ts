@@ -28,6 +28,11 @@ export function verbatim(text: string): Text {
   return () => text.split('\n').map(printable).join('\n');
 }
 
+/** Marks a sentence that ends with a long command. It gets the flags of that command, and no line breaks. */
+export function unwrapped(sentence: string): Text {
+  return (_, edit) => printable(edit(sentence));
+}
+
 /** Colors the verdict in a paragraph, unless a line break splits it. The default is the label, up to the first colon. */
 export function colored(color: Color, paragraph: string, verdict = paragraph.split(':')[0]!): Text {
   return (width, edit, paint) => render(paragraph, width, edit).replace(verdict, (found) => paint(color, found));

@@ -16,7 +16,7 @@ import type { RecoverInvocation } from './flags.ts';
 import { flagOf } from '../options.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
 import { briefStepsText } from '../output/steps.ts';
-import { fields, labelled, render, type Text } from '../output/text.ts';
+import { fields, labelled, render, type Text, unwrapped } from '../output/text.ts';
 import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 
@@ -254,7 +254,7 @@ export function healthyResult({ member, context, invocation }: Subject, summary:
       member: { name, platform, dataDir },
       warnings: notes,
     },
-    text: [summary, notes],
+    text: [summary, notes.map(unwrapped)],
   };
 }
 

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { hasConfiguredStore } from '../../recover/context.ts';
 import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
+import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
 import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild, stepsBeforeClients } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
@@ -21,7 +22,9 @@ export async function rebuild(given: Call, decision: RebuildDecision, request: R
   const call = { ...given, member: prepared.member };
   const { clusters, undeclared } = decision;
   const beforeClients = stepsBeforeClients(prepared.proposal.rebuild, call.member, call.context);
-  const screen = { ...rebuildScreen(call, decision, prepared), beforeClients };
+  const shown = rebuildScreen(call, decision, prepared);
+  const rerun = rerunWarnings(finishedRebuildOf(given.journal, given.member), command);
+  const screen = { ...shown, warnings: [...shown.warnings, ...rerun], beforeClients };
   const answer = await confirmScreen(call, screen, {
     what: `recover the cluster on ${memberText(call.member.name)}`,
     undeclared,

@@ -4,10 +4,12 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';
 import type { Command, CommandMode, NothingToDo } from '../../recover/decide/types.ts';
+import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
+import { readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import type { CommandResult } from '../command.ts';
@@ -68,7 +70,17 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
   const host = await findHost(request, signal);
   if (host.kind === 'unmanaged') return printPlan(invocation, host.reason);
   const opened = { invocation, context: await openContext(invocation, host.cluster, backups), stepProgress: stepProgressOf(invocation) };
-  return withHost(host, { dryRun: options.dryRun === true, signal }, (found) => planAndRun({ ...opened, ...found }, host));
+  return withHost(host, { dryRun: options.dryRun === true, signal }, async (found) => {
+    try {
+      return await planAndRun({ ...opened, ...found }, host);
+    } catch (error) {
+      // A repeated command may no longer fit the new cluster, for example in its --lost.
+      const isRejected = error instanceof WardenError && (error.code === 'usage' || error.code === 'refused');
+      const rerun = rerunWarnings(finishedRebuildOf(found.journal, found.member), { named: namedSourceOf(invocation) });
+      if (isRejected) for (const text of rerun) printNote(invocation.output, text);
+      throw error;
+    }
+  });
 }
 
 /**
@@ -102,7 +114,8 @@ function modeOf({ options }: RecoverInvocation): CommandMode {
 async function nothingToDo(call: Call, { why }: NothingToDo, command: Command): Promise<CommandResult> {
   const { member, journal } = call;
   if (why === 'healthy') return nothingBroken(call);
-  if (why === 'undone') return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', []);
+  if (why === 'undone')
+    return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', await readWaysFurtherBack(call));
   return healthyResult(call, `nothing to do: ${memberText(member.name)} has already joined cluster ${journal?.successor}`, [
     `for a new recovery, start \`recover\` on ${joinHostOf(command)} first, then run this command again`,
   ]);

@@ -4,6 +4,7 @@ import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import type { RepairDecision } from '../../recover/decide/types.ts';
+import { finishedNotes, finishedRebuildOf } from '../../recover/earlier-attempts.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import { describeWritesLeftBehind } from '../../recover/left-behind.ts';
 import { gathered } from '../../recover/plan.ts';
@@ -11,7 +12,7 @@ import { prepareRepair } from '../../recover/run/repair.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
 import { printNote } from '../output/terminal.ts';
-import { type Call, healthyResult, ignoreHangup } from './call.ts';
+import { type Call, healthyResult, ignoreHangup, remoteFlagsOf } from './call.ts';
 import { memberText } from '../../util/names.ts';
 
 export async function repair(call: Call, { startMaySuffice }: RepairDecision): Promise<CommandResult> {
@@ -45,6 +46,7 @@ export async function nothingBroken(call: Call): Promise<CommandResult> {
     call,
     `nothing is broken on this host: ${memberText(call.member.name)} works, and cluster ${hex(clusterId)} has a quorum`,
     [
+      ...finishedNotes(finishedRebuildOf(call.journal, call.member), members.length, remoteFlagsOf(call.invocation)),
       ...broken.map((name) => `${name} does not work: run \`etcd-warden recover\` there`),
       ...(alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
       ...leftBehind,

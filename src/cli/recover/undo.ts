@@ -4,10 +4,11 @@ import { locationOf, othersOf } from '../../recover/decide/members.ts';
 import type { Command, UndoDecision } from '../../recover/decide/types.ts';
 import { restartSteps } from '../../recover/next-steps.ts';
 import { gathered } from '../../recover/plan.ts';
-import { prepareUndo } from '../../recover/run/undo.ts';
+import { prepareUndo, readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
+import { unwrapped } from '../output/text.ts';
 import { type Call, confirmScreen, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 
 export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {
@@ -40,8 +41,10 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
     where: locationOf(other),
     commands: [again],
   }));
+  const state = journal.keepsData === true ? `keeps what is in ${member.dataDir}` : 'has its old data and settings again';
   return resultOf(call, screen, outcome, {
-    summary: `UNDONE: ${memberText(member.name)} has its old data and settings again.`,
+    summary: `UNDONE: ${memberText(member.name)} ${state}.`,
+    details: (await readWaysFurtherBack(call)).map(unwrapped),
     next: [...(built === undefined || written === undefined ? [] : restartSteps(built, 'undone')), ...others],
     later: [],
     kept: [],

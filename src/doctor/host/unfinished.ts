@@ -1,46 +1,38 @@
 /** Decides whether a recovery on this host is unfinished, and names the ways out. Pure. */
-import type { OpenJournal } from '../../platform/attempts/journals.ts';
+import { stampText } from '../../data-dir/moved-away.ts';
+import { hasBegun, type OpenJournal, resumeCommandOf, undoCommandOf } from '../../platform/attempts/journals.ts';
 import type { Step } from '../../step.ts';
-import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { memberText } from '../../util/names.ts';
 
-/** This step only waits for other hosts. */
-const WAITING_STEP = 'stop-others';
 const UNDO = 'etcd-warden recover --undo';
 
 /**
  * A run that has changed nothing need not be finished.
  * @param isHeld etcd or its clients are kept stopped. The journal lacks that step if the run ended within it
  */
-export function hasChangedHost({ state, done, wasStopped }: OpenJournal, isHeld: boolean): boolean {
-  return isHeld || state === 'undoing' || wasStopped === true || done.some((step) => step !== WAITING_STEP);
+export function hasChangedHost(journal: OpenJournal, isHeld: boolean): boolean {
+  return isHeld || hasBegun(journal);
 }
 
 export function unfinishedFinding(journal: OpenJournal): Finding {
   const { member, state, done, stamp, isLocked } = journal;
   const what = `${state === 'undoing' ? 'the undo of ' : ''}the recovery of ${memberText(member.name)}`;
   const position = done.length === 0 ? 'in its first step' : `after the step ${done.at(-1)}`;
-  const started = stamp.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ$/, '$1-$2-$3 $4:$5 UTC');
   return {
     code: 'recovery-unfinished',
     subject: member.name,
-    measured: `${what} from ${started} ${isLocked ? `is in progress, ${position}` : `was interrupted ${position}`}`,
+    measured: `${what} from ${stampText(stamp)} ${isLocked ? `is in progress, ${position}` : `was interrupted ${position}`}`,
     steps: isLocked ? [{ title: 'wait until `etcd-warden recover` ends on this host', commands: [], decision: true }] : waysOut(journal),
   };
 }
 
-function waysOut({ state, rebuild, joining, flags = [] }: OpenJournal): Step[] {
-  const undo = command('etcd-warden', 'recover', '--undo', ...flags);
+function waysOut(journal: OpenJournal): Step[] {
+  const undo = undoCommandOf(journal);
   const answer = 'what is left to do, then a question';
-  if (state === 'undoing') return [{ title: 'finish the undo', commands: [undo], answer }];
-  const same = [
-    command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])),
-    rebuild?.named,
-    command(...flags),
-  ];
+  if (journal.state === 'undoing') return [{ title: 'finish the undo', commands: [undo], answer }];
   return [
-    { title: 'continue the recovery', commands: [same.filter(Boolean).join(' ')], answer },
+    { title: 'continue the recovery', commands: [resumeCommandOf(journal)], answer },
     { title: 'or take it back, which restores the old data and settings', commands: [undo], decision: true },
   ];
 }

@@ -5,13 +5,14 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { listNames } from '../../data-dir/set-aside.ts';
+import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
 
 export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
 /** The name of a journal that a later run has replaced, in the directory of its stamp. */
 export const RETIRED_JOURNAL = 'journal.json';
 
-/** The fields that every release writes. */
+/** The fields that other commands read. Earlier releases lack some of the optional ones. */
 export interface JournalHead {
   readonly stamp: string;
   readonly state: 'running' | 'finished' | 'undoing' | 'undone';
@@ -19,6 +20,7 @@ export interface JournalHead {
   readonly wasStopped?: boolean;
   /** The ID of the new cluster. It is set before any data is moved. */
   readonly successor?: string;
+  readonly mayHaveServed?: boolean;
   readonly member: {
     readonly platform: string;
     readonly unit: string;
@@ -27,6 +29,10 @@ export interface JournalHead {
     readonly peerUrls: readonly string[];
     readonly localUrl: string;
     readonly clientUrl: string;
+    readonly hasData?: boolean;
+    /** The units of the control plane, and those that stop with etcd. */
+    readonly units?: readonly string[];
+    readonly dependents?: readonly string[];
   };
   /** The flags for the stores and the connection. Journals of 1.0.0 lack them. */
   readonly flags?: readonly string[];
@@ -86,6 +92,20 @@ export function journalPathOf({ platform, unit }: Pick<JournalHead['member'], 'p
 /** @throws if the file cannot be read, or is not JSON */
 export async function readJournalFile(path: string): Promise<unknown> {
   return JSON.parse(await readFile(path, 'utf8'));
+}
+
+/** Whether the run has done more than wait for other hosts. Pure. */
+export function hasBegun({ state, done, wasStopped }: JournalHead): boolean {
+  return state === 'undoing' || wasStopped === true || done.some((step) => step !== 'stop-others');
+}
+
+export function resumeCommandOf({ rebuild, joining, flags = [] }: JournalHead): string {
+  const recover = command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host]));
+  return [recover, rebuild?.named, command(...flags)].filter(Boolean).join(' ');
+}
+
+export function undoCommandOf({ flags = [] }: JournalHead): string {
+  return command('etcd-warden', 'recover', '--undo', ...flags);
 }
 
 function isOpen({ state }: JournalHead): boolean {

@@ -12,7 +12,6 @@
 import { join } from 'node:path';
 import { type DataPaths, hasData, readWalIdentity, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { readFileHead } from '../../data-dir/files.ts';
-import { isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { type MoveReason, moveReasonOf } from '../../data-dir/moved-away.ts';
 import { listNames, locateAllSetAside, stampIn } from '../../data-dir/set-aside.ts';
 import { endsAsRestored } from '../../data-dir/wal.ts';
@@ -66,16 +65,14 @@ export async function readAttempts({ dataDir, walDir }: DataPaths, journalDirect
 }
 
 async function readVersion(paths: DataPaths, records: readonly RestoreRecord[], journals: readonly JournalHead[]): Promise<DataVersion> {
-  const hasWalInside = paths.walDir === undefined && (await isMemberDirectory(paths.dataDir));
-  const walDir = hasWalInside ? join(paths.dataDir, 'wal') : walDirectoryOf(paths);
-  const identity = await readWalIdentity({ ...paths, walDir }).catch(() => undefined);
+  const identity = await readWalIdentity(paths).catch(() => undefined);
   if (identity?.kind !== 'known') return { ...paths, clusterId: undefined, builtBy: undefined, record: undefined, hasRun: true };
 
   const clusterId = hex(identity.clusterId);
   const record = records.findLast((each) => each.clusterId === clusterId);
   const isRecovered = journals.some(({ successor }) => successor === clusterId);
   const builtBy = isRecovered ? 'recover' : record && 'restore';
-  const isUnused = builtBy !== undefined && (await isWalAsRestored(walDir));
+  const isUnused = builtBy !== undefined && (await isWalAsRestored(walDirectoryOf(paths)));
   return { ...paths, clusterId, builtBy, record, hasRun: !isUnused };
 }
 

@@ -1,7 +1,7 @@
 /** What a journal says about the state of its host. */
 import { command } from '../../util/quote.ts';
 import { Refusal } from './refusal.ts';
-import type { Command, PastRun } from './types.ts';
+import type { Command, HostFacts, PastRun } from './types.ts';
 
 /** After this step, the new cluster has taken the place of the old one. */
 export const RECORD_STEP = 'record';
@@ -47,6 +47,12 @@ export function isHalfway(run: PastRun): boolean {
   return run.successor !== undefined && !run.done.includes(run.mode === 'join' ? 'join' : RECORD_STEP);
 }
 
+/** Whether a rebuild can neither go on with its data, nor exchange it for the old data. */
+export function isOvertaken(run: PastRun | undefined, host: Pick<HostFacts, 'clusterId' | 'hasLostOldData'>): boolean {
+  if (run?.state !== 'running' || !isHalfway(run) || !run.done.includes('restore')) return false;
+  return host.clusterId === undefined ? host.hasLostOldData : host.clusterId !== run.successor;
+}
+
 /** Whether clients may have written to the new member of this run. */
 export function mayBeInUse(run: PastRun): boolean {
   return run.mode === 'join' ? run.successor !== undefined : run.mayHaveServed === true;
@@ -55,10 +61,19 @@ export function mayBeInUse(run: PastRun): boolean {
 export function unfinishedRefusal(run: PastRun, found = 'a different recovery on this host has not finished'): Refusal {
   if (run.state === 'undoing')
     return new Refusal('unfinished', 'an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
+  return new Refusal('unfinished', found, `continue it with \`${resumeCommandOf(run)}\`, or run \`etcd-warden recover --undo\``);
+}
+
+export function resumeCommandOf(run: PastRun): string {
+  if (run.mode === 'join') return command('etcd-warden', 'recover', '--join', run.joining.host);
   // The named source is quoted already.
-  const same =
-    run.mode === 'join'
-      ? command('etcd-warden', 'recover', '--join', run.joining.host)
-      : [command('etcd-warden', 'recover'), run.rebuild.named].join(' ').trim();
-  return new Refusal('unfinished', found, `continue it with \`${same}\`, or run \`etcd-warden recover --undo\``);
+  return [command('etcd-warden', 'recover'), run.rebuild.named].join(' ').trim();
+}
+
+export function overtakenRefusal({ dataDir }: HostFacts): Refusal {
+  return new Refusal(
+    'unfinished',
+    `an interrupted recovery cannot continue, because ${dataDir} no longer has the data that it built`,
+    'end it with `etcd-warden recover --undo`, which leaves that directory as it is',
+  );
 }

@@ -18,7 +18,7 @@ import {
 import { hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
-import type { Facts, Gather, GatheredFacts, OldCluster, PastRebuild, RebuildDecision, SituationFacts } from './types.ts';
+import type { Facts, Gather, GatheredFacts, OldCluster, OldMember, PastRebuild, RebuildDecision, SituationFacts } from './types.ts';
 import { memberText } from '../../util/names.ts';
 import type { RecoveryStepName } from './step-names.ts';
 
@@ -152,7 +152,10 @@ function supersededClusters(situation: SituationFacts, source: GatheredFacts['so
   const members = stored.members.length > 0 ? stored.members : source.members;
   if (clusterId === own.clusterId) return withMemberList([own], members);
 
-  const running = members.find(isRunning);
+  // After a restore, both clusters have the same addresses, and an open port does not show whose it is. That member has to stop anyway.
+  const ownUrls = stored.isRestored ? own.members.flatMap(({ peerUrls }) => peerUrls) : [];
+  const mayBeOwn = ({ state, peerUrls }: OldMember): boolean => state === 'listens' && peerUrls.some((url) => ownUrls.includes(url));
+  const running = members.find((member) => isRunning(member) && !mayBeOwn(member));
   if (running !== undefined)
     return new Refusal(
       'other-cluster',

@@ -150,6 +150,11 @@ describe('a rebuild supersedes', () => {
 
   test.each<Row>([
     ['the cluster of the backup too', ids('c1', 'd1'), given(backupOf('d1', LOST_TWO), 'd1')],
+    [
+      'that cluster also if a restored member only listens at one of its addresses',
+      ids('c1', 'd1'),
+      given({ ...backupOf('d1', ['self', 'listens', 'unknown']), isRestored: true }, 'd1'),
+    ],
     ['that cluster also with data of a third', ids('c1', 'd1'), given(backupOf('d1', LOST_TWO), 'e1')],
     [
       'that cluster also with a file on a new host',

@@ -2,7 +2,7 @@
 import { supersededBy } from '../../format/succession.ts';
 import { findTwins, sourceChoices } from './history.ts';
 import { isRunning, locationOf, ownClusterOf, type Quorum, quorumOf } from './members.ts';
-import { effectiveRunOf, hasNamedSource, isHalfway, RECORD_STEP, unfinishedRefusal } from './progress.ts';
+import { effectiveRunOf, hasNamedSource, isHalfway, overtakenRefusal, RECORD_STEP, unfinishedRefusal } from './progress.ts';
 import { decideRebuild, decideResume, resumeAsConfirmed } from './rebuild.ts';
 import { Refusal } from './refusal.ts';
 import { decideRepair } from './repair.ts';
@@ -23,6 +23,7 @@ type Outcome = Gather | Refusal | RebuildDecision | RepairDecision | NothingToDo
 
 export function decideRecovery(facts: Facts): Outcome {
   const { command, host, situation } = facts;
+  if (host.isOvertaken === true) return overtakenRefusal(host);
 
   // An interrupted run comes first: the same command continues it, and no other may start while its data is half replaced.
   const run = effectiveRunOf(facts.journal);

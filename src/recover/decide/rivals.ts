@@ -68,7 +68,19 @@ function supersedingRivals(observed: Observation, family: Family): Rival[] {
   return [...family.ids]
     .map((id) => supersededBy(family.records, id) ?? id)
     .filter((id) => !family.ownIds.includes(id))
+    .filter((id) => responds(id, observed) || !wasSupersededAlongside(id, family))
     .map((id) => recordedRivalOf(id, observed, family));
+}
+
+/**
+ * A recovery also supersedes the cluster of the newest backup, which a restore may have replaced before. Its undo goes
+ * back to the cluster of this host, not to that one.
+ */
+function wasSupersededAlongside(clusterId: string, { ownIds, ids, records }: Family): boolean {
+  if (ids.has(clusterId)) return false;
+  const undone = records.filter(({ withdrawn, successor }) => withdrawn === true && ownIds.includes(successor));
+  const listed = undone.find(({ predecessor, members }) => predecessor === clusterId && members.length > 0);
+  return undone.some(({ predecessor, successor }) => successor === listed?.successor && ownIds.includes(predecessor));
 }
 
 /** A cluster that was declared lost has no listed members, so nothing else would notice its return. */

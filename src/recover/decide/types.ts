@@ -123,6 +123,8 @@ export interface RunProgress {
   owesStores?: boolean;
   /** A store may have the record of the new cluster. */
   isPublished?: boolean;
+  /** Its undo leaves the data directory as it is. */
+  keepsData?: boolean;
 }
 
 export interface PastRebuild extends RunProgress {
@@ -173,6 +175,10 @@ export interface HostFacts {
   readonly controlPlane: 'new' | 'unusable' | undefined;
   /** The journal's run has moved data aside that is gone by now. */
   readonly hasLostOldData: boolean;
+  /** The journal's rebuild is halfway, and something else has since replaced or removed the data that it built. */
+  readonly isOvertaken?: boolean;
+  /** Sentences with the commands that recover data which earlier attempts have moved aside. */
+  readonly waysBack?: readonly string[];
   readonly hasStores: boolean;
   /** The ID of the backup that `--latest` means now. */
   readonly newestBackup?: string | undefined;
@@ -256,6 +262,8 @@ export interface UndoDecision {
   readonly cluster: OldCluster | undefined;
   readonly undeclared: readonly OldMember[];
   readonly endsQuorum: boolean;
+  /** The data in the directory is not that of the run, and stays. */
+  readonly keepsData?: true;
   readonly again: readonly RecoveryStepName[];
 }
 

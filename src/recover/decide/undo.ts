@@ -13,32 +13,49 @@ import {
   ownClusterOf,
   quorumOf,
 } from './members.ts';
-import { mayBeInUse, recordedIn } from './progress.ts';
+import { isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import type { Facts, Gather, NothingToDo, Observation, PastRebuild, UndoDecision } from './types.ts';
+import type { Facts, Gather, HostFacts, NothingToDo, Observation, PastRebuild, PastRun, UndoDecision } from './types.ts';
 import { memberText } from '../../util/names.ts';
 
 const GO_BACK = 'go back with a backup instead: `etcd-warden list`';
 const UNDO: UndoDecision = { action: 'undo', cluster: undefined, undeclared: [], endsQuorum: false, again: [] };
 
-export function decideUndo({ command, host, journal: run, successor }: Facts): Gather | Refusal | UndoDecision | NothingToDo {
+type Outcome = Gather | Refusal | UndoDecision | NothingToDo;
+
+export function decideUndo(facts: Facts): Outcome {
+  const outcome = decideTakeBack(facts);
+  return outcome.action === 'undo' && facts.host.isOvertaken === true ? { ...outcome, keepsData: true } : outcome;
+}
+
+function decideTakeBack({ command, host, journal: run, successor }: Facts): Outcome {
   if (run === undefined)
     return new Refusal(
       'nothing-to-undo',
       `no recovery of ${memberText(host.name)} is recorded on this host`,
-      'run --undo where `recover` ran',
+      ['run --undo where `recover` ran', ...(host.waysBack ?? [])].join('; '),
     );
   if (run.state === 'undone')
     return run.owesStores === true && host.hasStores ? { ...UNDO, again: ['undo-withdraw'] } : { action: 'none', why: 'undone' };
   if (run.done.includes('undo-stop-etcd')) return UNDO;
-  const isMoved = run.done.includes(run.mode === 'join' ? 'join' : 'restore');
-  if (isMoved && host.clusterId !== undefined && host.clusterId !== run.successor)
-    return new Refusal('nothing-to-undo', `${host.dataDir} holds cluster ${host.clusterId} by now, not cluster ${run.successor}`, GO_BACK);
-  if (isMoved && host.hasLostOldData)
-    return new Refusal('nothing-to-undo', `the old data of ${memberText(host.name)} is no longer next to ${host.dataDir}`, GO_BACK);
+  const refusal = refuseWithoutData(run, host);
+  if (refusal !== undefined) return refusal;
   if (!mayBeInUse(run)) return UNDO;
   if (successor === undefined) return { action: 'gather', fact: 'successor' };
   return run.mode === 'join' ? decideLeave(successor, command.lost) : decideEnd(successor, run);
+}
+
+function refuseWithoutData(run: PastRun, host: HostFacts): Refusal | undefined {
+  const { name, dataDir, clusterId, waysBack = [] } = host;
+  const isMoved = run.done.includes(run.mode === 'join' ? 'join' : 'restore');
+  if (!isMoved || host.isOvertaken === true || run.keepsData === true) return undefined;
+  const goBack = waysBack.length === 0 ? GO_BACK : waysBack.join('; ');
+  if (clusterId !== undefined && clusterId !== run.successor)
+    return new Refusal('nothing-to-undo', `${dataDir} holds cluster ${clusterId} by now, not cluster ${run.successor}`, goBack);
+  if (!host.hasLostOldData) return undefined;
+  const mustFinish = run.state === 'running' && isHalfway(run);
+  const hint = mustFinish ? `first finish the recovery with \`${resumeCommandOf(run)}\`; ${goBack}` : goBack;
+  return new Refusal('nothing-to-undo', `the old data of ${memberText(name)} is no longer next to ${dataDir}`, hint);
 }
 
 /** The host of the recovery comes last, and ends the new cluster. */

@@ -1,5 +1,6 @@
 /** Prepares and runs `recover --undo` on this host. */
 import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { readAttempts } from '../../platform/attempts/read.ts';
 import { accountOf } from '../../restore/loss/account/account.ts';
 import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
@@ -10,6 +11,7 @@ import type { DataCopy } from '../../restore/loss/types.ts';
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
+import { waysFurtherBack } from '../earlier-attempts.ts';
 import { readUnexpectedData } from '../host/later-data.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
@@ -28,7 +30,9 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
   const { context, readings } = host;
   const { cluster, again } = decision;
   journal.done = journal.done.filter((step) => !again.includes(step));
-  const written = journal.mode === 'rebuild' && cluster !== undefined ? await readWritten(journal, context) : undefined;
+  if (decision.keepsData === true) journal.keepsData = true;
+  const endsCluster = cluster !== undefined && journal.keepsData !== true;
+  const written = journal.mode === 'rebuild' && endsCluster ? await readWritten(journal, context) : undefined;
   const loss = await readUndoLoss(host, journal, { cluster, written });
   const steps = undoSteps(journal, { lost, cluster, recorded: readings.recorded });
   return {
@@ -44,12 +48,18 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
   };
 }
 
+/** Returns the sentences that lead from the present data to that of earlier attempts. */
+export async function readWaysFurtherBack({ member, journal }: HostRun): Promise<string[]> {
+  return waysFurtherBack(await readAttempts(member), journal);
+}
+
 type Successor = Pick<UndoDecision, 'cluster'> & Pick<PreparedUndo, 'written'>;
 
 /** The old data of this host is kept. */
 async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, written }: Successor): Promise<LossAccount> {
   const { signal } = host.context;
   const { member } = journal;
+  if (journal.keepsData === true) return readAccount(await readDiskCopy(member, signal), [], signal);
   const kept = member.hasData ? await readDiskCopy((await locateOldData(journal)) ?? member, signal) : emptyCopy(member.dataDir);
   if (!mayBeInUse(journal)) return readAccount(kept, await readUnexpectedData(journal, host.context), signal);
   const newData = await readNewData(host, journal);

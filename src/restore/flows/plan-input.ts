@@ -34,7 +34,7 @@ export function planInputOf(
     source: planSource(options, prepared, inputs),
     cluster: request.cluster,
     tokenGiven: options.token !== undefined,
-    attempt: options.attempt,
+    attempt: request.attempt,
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
     minor: minor.minor,

@@ -18,6 +18,7 @@ import { inspectOldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
+import { refuseUnfinishedRecovery } from './recoveries.ts';
 import { NO_KEY_FINDINGS, searchKeys } from './search-keys.ts';
 import { refuseForeignData } from '../old-data.ts';
 import { compareNames } from '../../util/values.ts';
@@ -55,6 +56,7 @@ export async function runPlan(
   const prepared = await prepareRestore(options, inputs, context);
   try {
     if (prepared.doubt !== undefined) throw prepared.doubt;
+    await refuseUnfinishedRecovery(prepared, options.purpose);
     const old = await inspectOldData(prepared, inputs, context.signal);
     const isRancher = PLATFORM_TABLE[prepared.platform.platform].rancher !== undefined;
     const replacesHostDirectories = options.purpose.kind === 'host-plan' && !isRancher;

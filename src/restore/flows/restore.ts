@@ -15,6 +15,7 @@ import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
+import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
 import { searchKeys } from './search-keys.ts';
 import { refuseForeignData } from '../old-data.ts';
@@ -62,6 +63,7 @@ export async function runRestore(
   const prepared = await prepareRestore(options, inputs, context);
   try {
     if (prepared.doubt !== undefined) throw prepared.doubt;
+    await refuseUnfinishedRecovery(prepared, options.purpose);
     const { source } = prepared.request;
     const old = await inspectOldData(prepared, inputs, context.signal);
     const warnings = await run.findWarnings(source.backup);
@@ -88,6 +90,7 @@ export async function runRestore(
     }
 
     const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
+    const ended = await endUnfinishedRecoveries(prepared);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);
     const quotaWarnings = quotaWarningsOf(options, prepared, done.built.database);
@@ -97,6 +100,7 @@ export async function runRestore(
         ...quotaWarnings,
         ...old.warnings,
         ...done.warnings,
+        ...ended,
         ...toSave,
         ...dataWarnings,
         ...lostTlsWarnings(planInput),

@@ -4,6 +4,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { findMemberDirectory } from '../../data-dir/member-directory.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
@@ -53,7 +54,7 @@ export async function inspectMemberData(
   walDir: string | undefined,
   signal: AbortSignal,
 ): Promise<DataDirectory & { readonly database: string }> {
-  const snap = join(path, 'member', 'snap');
+  const snap = join(findMemberDirectory(path), 'snap');
   const wal = walDirectoryIn({ path, walDir });
   const own = join(snap, 'db');
   if (!(await isFile(own)))

@@ -4,6 +4,7 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { findMemberDirectory } from '../../data-dir/member-directory.ts';
 import { withFile } from '../../archive/file-access.ts';
 import { type Bolt, openEachMeta } from '../../boltdb/bolt.ts';
 import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
@@ -26,7 +27,7 @@ export interface TracedMembers {
 
 /** @throws only when the signal aborts */
 export async function traceMembers(paths: DataPaths, signal: AbortSignal): Promise<TracedMembers> {
-  const snapDirectory = join(paths.dataDir, 'member', 'snap');
+  const snapDirectory = join(findMemberDirectory(paths.dataDir), 'snap');
   const inDatabase = await readFromAnyTree(join(snapDirectory, 'db'), signal).catch(() => undefined);
   const base = inDatabase ?? (await readNewestSnap(snapDirectory, signal)) ?? BEFORE_FIRST_ENTRY;
   const afterLog = await applyLog(base, walDirectoryOf(paths), signal).catch(() => undefined);

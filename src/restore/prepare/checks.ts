@@ -35,7 +35,8 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
     attempt: request.attempt,
     // One refusal for the same cluster is enough.
     running: running.running || isBlockedByMember,
-    tokenGiven: options.token !== undefined,
+    // `recover` builds with a random token.
+    tokenGiven: options.token !== undefined || options.purpose.kind === 'recovery',
     now: context.now(),
   });
 

@@ -7,9 +7,8 @@ import { refuseControlCharacters } from '../build/control-characters.ts';
 import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
 import { requireLocalMember, resolveMembers } from '../build/targets.ts';
 import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
-import { checkDraft } from './checks.ts';
+import { draftUnusedAttempt } from './attempt.ts';
 import { chooseMembers } from './choose-members.ts';
-import { draftRestore } from './draft.ts';
 import { mayHaveLeases } from './leases.ts';
 import { type OpenedSource, openSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
@@ -33,8 +32,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
     const members = await chooseMembers(options, opened, withInstances, context.signal);
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
-    const draft = await draftRestore({ options, opened, members, minor, owner }, withInstances, context);
-    const checked = await checkDraft(draft, inputs, context);
+    const { draft, checked } = await draftUnusedAttempt({ options, opened, members, minor, owner }, withInstances, context);
     return {
       ...checked,
       request: draft.request,

@@ -41,7 +41,7 @@ export function attemptFiles(): AttemptFiles {
     },
     record: (name, clusterId) => write(`${name}.restore.json`, encodeRestoreRecord({ ...sampleRestore(), clusterId })),
     journal(fields, name = 'kubeadm-etcd.json') {
-      const member = { platform: 'kubeadm', unit: 'etcd', name: 'm1', peerUrls: MEMBER.peerUrls, dataDir: at('etcd') };
+      const member = { platform: 'kubeadm', unit: 'etcd', name: 'm1', peerUrls: MEMBER.peerUrls, dataDir: at('etcd'), hasData: true };
       write(`journals/${name}`, JSON.stringify({ stamp: '20270101T010000Z', state: 'running', done: [], member, ...fields }));
     },
     read: () => readAttempts({ dataDir: at('etcd'), walDir: undefined }, at('journals')),
