@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { changeHostPath, heldPathOf, stopPods } from './static-pods.ts';
+import { changeHostPath, heldPathOf, stopPods, unparkPods } from './static-pods.ts';
 
 const FLAG = `--listen-peer-urls=https://[fd00::1]:2380,https://pod-${process.pid}.test:2380`;
 
@@ -51,6 +51,18 @@ test('a manifest without that flag stops nothing, and says so', async () => {
   const child = await start('');
   expect((await stop('')).output).toContain('stop the pods manually');
   expect(child.signalCode).toBeNull();
+});
+
+test('a manifest can be moved out and back twice, and no move overwrites another', () => {
+  const root = mkdtempSync(join(tmpdir(), 'warden-pods-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const manifest = join(root, 'manifests/etcd.yaml');
+  mkdirSync(join(root, 'manifests'));
+  writeFileSync(manifest, 'current');
+  writeFileSync(heldPathOf(manifest), 'earlier');
+  const [[out], [back]] = [stopPods(manifest), unparkPods(manifest)];
+  expect(spawnSync('sh', ['-ec', [back, out, out, back, back].join('\n')]).status).toBe(0);
+  expect([manifest, `${heldPathOf(manifest)}.~1~`].map((path) => readFileSync(path, 'utf8'))).toEqual(['current', 'earlier']);
 });
 
 function moveVolume(manifest: string): { readonly code: number | null; readonly text: string } {

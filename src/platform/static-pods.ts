@@ -3,7 +3,7 @@
  * partially written files.
  */
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { command } from '../util/quote.ts';
+import { command, quote } from '../util/quote.ts';
 import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
@@ -67,7 +67,7 @@ function endPods(pods: readonly string[], kill: string): string[] {
   const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
   return [
-    ...pods.map((pod) => command('mv', manifestPathOf(pod), heldPathOf(pod))),
+    ...pods.map(holdManifest),
     `${RESTART_KUBELET} && sleep 3`,
     `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
     'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
@@ -76,12 +76,18 @@ function endPods(pods: readonly string[], kill: string): string[] {
   ];
 }
 
+/** If a manifest is already held, and another has taken its place, both are kept. */
+function holdManifest(pod: string): string {
+  const manifest = manifestPathOf(pod);
+  return `[ ! -e ${quote(manifest)} ] || ${command('mv', '--backup=numbered', manifest, heldPathOf(pod))}`;
+}
+
 export function unparkPods(...pods: readonly string[]): string[] {
   return pods.map((pod) => putManifestBack(heldPathOf(pod), manifestPathOf(pod)));
 }
 
 export function putManifestBack(movedTo: string, manifest: string): string {
-  return command('mv', movedTo, manifest);
+  return `[ -e ${quote(manifest)} ] || ${command('mv', movedTo, manifest)}`;
 }
 
 export function stopApiServers(): string[] {

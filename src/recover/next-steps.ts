@@ -243,7 +243,7 @@ export function cleanUpSteps(journal: Journal, kept: readonly string[]): Step[] 
       title: 'after a few days, if the cluster is healthy: remove the old data and settings',
       why: '`recover --undo` needs it. It holds all data of the old cluster, unencrypted',
       where: 'this host',
-      commands: [command('rm', '-r', ...kept, ...(journal.files.length > 0 ? [copiesDirectoryOf(journal)] : []))],
+      commands: [command('rm', '-rf', ...kept, ...(journal.files.length > 0 ? [copiesDirectoryOf(journal)] : []))],
       decision: true,
     },
   ];

@@ -99,6 +99,7 @@ describe('the plan text', () => {
       9. after a few days, if the cluster is healthy: remove the old data directories, on each member's
          host
          until then, you need them to roll back. They contain all data of the old cluster
+         note: each restore prints the commands that roll back its host: keep that output
          note: look into each directory first: after a manual move, it may also contain backups or keys
 
           find /var/lib -maxdepth 2 -name '*.before-restore-*'

@@ -100,12 +100,20 @@ function etcdutlText({ members, jobs }: RestorePlan): Text {
     ];
   const alternatives = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
   if (alternatives.length === 0) return undefined;
+  // A note with a command is for one member.
+  const shared = alternatives[0]!.notes.filter((note) => !note.includes('\n'));
   return [
     'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
     indented(
       [
-        alternatives[0]!.notes.map(noteText),
-        alternatives.map(({ name, host, commands }) => ['', `${name} (${host})`, commandsText(commands)]),
+        shared.map(noteText),
+        alternatives.map(({ name, host, commands, notes }) => [
+          '',
+          `${name} (${host})`,
+          commandsText(commands),
+          '',
+          notes.filter((note) => !shared.includes(note)).map(noteText),
+        ]),
       ],
       INDENT,
     ),

@@ -7,6 +7,7 @@ import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import { briefSteps, remainingSteps } from '../../restore/plan/remaining.ts';
 import type { HostState, PlanInput, PlanTarget } from '../../restore/plan/types.ts';
+import type { Rollback } from '../../restore/rollback.ts';
 import { render } from '../output/text.ts';
 import { restoredText } from './restored.ts';
 
@@ -61,12 +62,12 @@ function inputOf({ platform, members, into, changes, target, host }: Situation):
   };
 }
 
-function screenOf(situation: Situation): string {
+function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] = [{ command: 'SWAP' }]): string {
   const input = inputOf(situation);
   const plan = planRestore(input);
   const isInPlace = situation.into === 'in place';
   const kept = `${OLD_DIR}.before-restore-20261122T120000Z`;
-  const old = isInPlace ? { kept: [kept], rollback: [`mv ${kept} ${OLD_DIR}`] } : { kept: [], rollback: [] };
+  const old = { kept: isInPlace ? [kept] : [] };
   const revisions = input.source.kubernetes === true ? { revision: 1_000_012_345n, raisedFrom: 12_345n } : { revision: 12_345n };
   const recorded = { revision: '12345', compactRevision: '0' };
   const backup = { timeMs: Date.parse(input.source.time!), manifest: recorded };
@@ -81,6 +82,7 @@ function screenOf(situation: Situation): string {
       unchangedWarnings: [],
     },
     plan,
+    rollbacks: new Map([['m1', isInPlace ? rollbacks : []]]),
     brief: briefSteps(input, plan, ['m1']),
     runningOn: input.host?.runningOn,
     recover: isInPlace || situation.platform === 'plain' ? undefined : `etcd-warden recover ${PLANNED_ID}`,
@@ -132,6 +134,24 @@ describe('the result of a restore', () => {
     const unknown = screenOf({ ...moved, host: { nextSettings: {} } });
     expect(settingsIn(unknown)).toHaveLength(6);
     expect(rowsOf(unknown), unknown).toBeLessThanOrEqual(SCREEN_ROWS);
+  });
+
+  test.each([
+    ['systemd', /own lines:\n +systemctl stop etcd.*\n +SWAP\n +systemctl start --no-block etcd\n/],
+    ['docker', /own lines:\n +docker stop .*\n +SWAP\n +docker start /],
+    ['kubeadm', /own lines:\n.*kube-apiserver.*kill.*etcd\.yaml.*kill.*\n +SWAP\n.*etcd\.yaml.*kube-apiserver/],
+    ['plain', /stop all members, run each host's own line, and start them:\n +SWAP\n/],
+  ] as const)('has the whole way back on %s', (platform, wayBack) => {
+    expect(screenOf({ platform, members: THREE, into: 'in place' })).toMatch(wayBack);
+  });
+
+  test('says where each of two ways back leads', () => {
+    const rollbacks = [
+      { command: 'LAST', builtBy: 'restore' },
+      { command: 'FIRST', clusterId: 'a1' },
+    ] as const;
+    const screen = screenOf({ platform: 'systemd', members: ONE, into: 'in place' }, rollbacks).replaceAll(/\s+/g, ' ');
+    expect(screen).toMatch(/LAST .* an earlier restore.* the original data \(cluster a1\).* FIRST/);
   });
 
   test('names a flag that would collide with a printed variable', () => {

@@ -8,6 +8,7 @@ import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
+import type { Rollback } from '../../restore/rollback.ts';
 import type { Store } from '../../store/types.ts';
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -15,6 +16,7 @@ import { pick } from '../output/json.ts';
 import { briefStepsText } from '../output/steps.ts';
 import { indented, labelled, type Text, verbatim } from '../output/text.ts';
 import { narrow } from './plan-text.ts';
+import { rollbackText } from './rollback-text.ts';
 
 export function restoredText(finished: FinishedRestore, stores: readonly Store[], now: Date): Text {
   const { prepared, performed, plan } = finished;
@@ -27,6 +29,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     targets.map(oldDataText),
+    rollbackText(finished),
   ];
   return [
     headlineText(finished, stores),
@@ -63,12 +66,8 @@ function dataText(database: BuiltDatabase, prepared: PreparedRestore, now: Date)
   return `${facts.join(', ')}; ${comparedText(database, prepared)}`;
 }
 
-function oldDataText({ kept, stayed, rollback }: BuiltTarget): Text {
-  return [
-    kept.map((path) => `old data: ${path}`),
-    stayed.length > 0 && `left in place: ${stayed.join(', ')}`,
-    rollback.length > 0 && ['to roll back, stop etcd on all members, and run:', indented(verbatim(rollback.join('\n')), 3)],
-  ];
+function oldDataText({ kept, stayed }: BuiltTarget): Text {
+  return [kept.map((path) => `old data: ${path}`), stayed.length > 0 && `left in place: ${stayed.join(', ')}`];
 }
 
 function nextStepsText({ prepared, brief, notReplaced, runningOn, recover }: FinishedRestore): Text {
@@ -117,7 +116,11 @@ function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Re
   return { changes: { revision: point.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
 }
 
-export function restoredJson({ prepared, performed, plan, notReplaced }: FinishedRestore): Record<string, unknown> {
+function rollbackJson([newest, ...earlier]: readonly Rollback[] = []): Record<string, unknown> {
+  return { rollback: newest === undefined ? [] : [newest.command], earlierRollbacks: earlier.map(({ command }) => command) };
+}
+
+export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
   const { built, announced, warnings, loss } = performed;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
@@ -141,7 +144,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced }: Finishe
     databaseBytes: database.bytes,
     ...pick(database, 'revision', 'compactRevision', 'hash', 'keyCount', 'raisedFrom', 'kubernetes', 'droppedAlarms', 'orphanedLeases'),
     leftOutKeys: database.leftOutKeys ?? 0,
-    targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null })),
+    targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null, ...rollbackJson(rollbacks.get(target.member)) })),
     announced,
     notes: prepared.notes,
     warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],

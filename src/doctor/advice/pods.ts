@@ -2,7 +2,7 @@
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/presence.ts';
 import type { Member } from '../../etcd/types.ts';
-import { moveCommand } from '../../member/replace/step-text.ts';
+import { setAsideClusterCommand } from '../../platform/data-commands.ts';
 import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
@@ -39,9 +39,11 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
   ];
   // If any pod is guarded, so is the template from which the pod is recreated.
   const needsPatch = ![sidecar.pod, ...(sidecar.volumes?.values() ?? [])].some(({ kind }) => kind === 'guarded');
-  const isStray = view?.members.some((each) => each === member && strayOf(each, view) !== undefined) === true;
-  const dataDir = `${VOLUME_PATH}/data`;
-  const moveData = inSidecar(unit, pod, `/bin/busybox ${moveCommand(dataDir)}`);
+  const listed = view?.members.find((each) => each === member);
+  const stray = view && listed && strayOf(listed, view);
+  const moveData = stray && inSidecar(unit, pod, `/bin/busybox ${setAsideClusterCommand(`${VOLUME_PATH}/data`, stray.clusterId)}`);
+  // Kubernetes would delete the PVC of a running pod later, at its next restart.
+  const isPending = `[ "$(${kubectl('get', 'pod', pod, '-o', 'jsonpath={.status.phase}')})" = Pending ]`;
   const steps: Step[] = [
     ...(needsPatch
       ? [
@@ -57,14 +59,14 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
       commands: [
         // A new pod also has no restart backoff, which grows to five minutes.
         ...(needsPatch || member.reachable !== true ? recreate : []),
-        ...(isStray ? [moveData, ...recreate] : []),
+        ...(moveData === undefined ? [] : [moveData, ...recreate]),
         inSidecar(unit, pod, warden('member', 'replace', pod, ...flags)),
       ],
       answer: `"${pod} was replaced"`,
       notes: sidecar.volumes?.has(pod)
         ? []
         : [
-            `if the pod stays Pending because its volume or node is permanently lost, delete its PVC first\n${kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')}`,
+            `if the pod stays Pending because its volume or node is permanently lost, delete its PVC first\n${isPending} && ${kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')}`,
           ],
     },
     ...(needsPatch

@@ -162,7 +162,10 @@ describe('no start is printed', () => {
 test('a manifest that a restore plan or an interrupted restart has moved out can be moved back', () => {
   const movedTo = '/etcd.yaml.held-by-etcd-warden';
   const cause = causeWith({ ...POD, hold: movedTo, pod: { movedTo, isManifestInvalid: false, down: undefined } });
-  expect(cause).toMatchObject({ code: 'etcd-held', steps: [{}, { commands: [`mv ${movedTo} /m/etcd.yaml`], decision: true }] });
+  expect(cause).toMatchObject({
+    code: 'etcd-held',
+    steps: [{}, { commands: [`[ -e /m/etcd.yaml ] || mv ${movedTo} /m/etcd.yaml`], decision: true }],
+  });
 });
 
 test('a member that has moved, and cannot catch up, gets its URL updated through the others', () => {

@@ -24,7 +24,7 @@ import { stopIfRefused } from '../rules.ts';
 import type { LocalService } from './local/service-manager.ts';
 import { settingsProblems, startConfig } from './local/start-config.ts';
 import { nextStep, isRunning } from './next-step.ts';
-import { moveCommand, moveDataCommand } from './step-text.ts';
+import { moveDataCommand } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { StepContext } from './step-context.ts';
 import type { ReplaceState, Step } from './types.ts';
@@ -124,7 +124,7 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
         '  # or a static pod',
         `  ${serviceCommands('kubeadm', 'etcd').stop}`,
         '  # then',
-        `  ${moveDataCommand(dataPaths?.dataDir ?? USUAL_DATA_DIR)}`,
+        `  ${moveDataCommand(dataPaths ?? { dataDir: USUAL_DATA_DIR }, stampOf(run.now()))}`,
       ].join('\n'),
     );
     return waitForNextStep(step, name, run, ({ data }) => {
@@ -170,8 +170,7 @@ async function moveDataAside(step: Step, name: string, run: StepContext): Promis
     ];
   }
   if (dataPaths !== undefined) {
-    const commands = [moveDataCommand(dataPaths.dataDir), ...(dataPaths.walDir === undefined ? [] : [moveCommand(dataPaths.walDir)])];
-    run.print([`move the old data of ${name} aside, and do not delete anything:`, '', ...commands.map((line) => `  ${line}`)].join('\n'));
+    run.print(`move the old data of ${name} aside, and do not delete anything:\n\n  ${moveDataCommand(dataPaths, stampOf(run.now()))}`);
     return waitForNextStep(step, name, run, () => `waiting until ${dataPaths.dataDir} contains no data`);
   }
   const question = `has etcd been permanently stopped on the host of ${name}, and has its old data been moved aside?`;
@@ -181,7 +180,7 @@ async function moveDataAside(step: Step, name: string, run: StepContext): Promis
       `${name} was removed from the cluster, but it is not confirmed that its old data on another host was moved aside`,
       {
         hint:
-          `on its host, stop etcd and move the data directory aside, along with any separate WAL directory: \`${moveDataCommand('DATA_DIR')}\`. ` +
+          `on its host, stop etcd and move the data directory aside, along with any separate WAL directory: \`${moveDataCommand({ dataDir: 'DATA_DIR' }, stampOf(run.now()))}\`. ` +
           'Then run the same command with --data-moved. Or run it on that host with --data-dir, and --unit or --static-pod',
       },
     );

@@ -432,7 +432,7 @@ describe('the plan', () => {
     expect(steps[0]!.command).toBe('etcdctl --endpoints=http://10.0.0.1:2379 member remove 3');
     expect(steps[3]!.command).toBe('etcdctl --endpoints=http://10.0.0.1:2379 member add m3 --learner --peer-urls=http://10.0.0.3:2380');
     // The directory stays: etcd may not be allowed to create it, and a mount point cannot be renamed.
-    expect(steps[2]!.command).toMatch(/^mv DATA_DIR\/member DATA_DIR\/member\.replaced-/);
+    expect(steps[2]!.command).toMatch(/data=DATA_DIR suffix=\.replaced-.* in "\$data\/member";/);
     const tls = { caFile: '/ca.crt', certFile: '/us.crt', keyFile: '/us.key' };
     expect(plannedSteps(state([...TWO, down(3)]), { ...options, access: { endpoints: ['https://10.0.0.1:2379'], tls } })[0]!.command).toBe(
       'etcdctl --endpoints=https://10.0.0.1:2379 --cacert /ca.crt --cert /us.crt --key /us.key member remove 3',

@@ -3,7 +3,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
 import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
-import { moveCommand } from './step-text.ts';
+import { moveDirectoryCommand } from './step-text.ts';
 
 /**
  * RKE2 and k3s add and remove etcd members themselves, and a manually added member would lack their certificates and
@@ -32,7 +32,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
       title: 'stop the server and move its database aside',
       why: `${product} replaces its members itself, so etcd-warden does not add one. The other servers must have quorum`,
       where: nodeLocation,
-      commands: [...stop('').commands, moveCommand(`${server}/db/etcd`)],
+      commands: [...stop('').commands, moveDirectoryCommand(`${server}/db/etcd`)],
       notes: host === undefined ? [`if the node has ${config}.d/50-rancher.yaml, skip these steps: ${inRancher}`] : [],
     },
     {

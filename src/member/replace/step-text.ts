@@ -1,9 +1,10 @@
 /** Descriptions of the steps of a replacement. */
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { command } from '../../util/quote.ts';
+import { setAsideCommand, SHELL_STAMP } from '../../platform/data-commands.ts';
 import { joinRoleOf, nextStep } from './next-step.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
@@ -70,10 +71,10 @@ function textOf(
         : ['stop etcd, and wait until the process has exited', manager.commands.stop];
     case 'move-data':
       return manager === undefined
-        ? ['move the old data aside, along with any separate WAL directory; do not delete anything', moveDataCommand(dataDir)]
+        ? ['move the old data aside, along with any separate WAL directory; do not delete anything', moveDataCommand({ dataDir })]
         : staying.length > 0
           ? [`move the old data to a subdirectory, and leave ${staying.join(', ')} in place; nothing is deleted`, undefined]
-          : ['move the old data aside; nothing is deleted', command('mv', dataDir, `${dataDir}.replaced-...`)];
+          : ['move the old data aside; nothing is deleted', moveDirectoryCommand(dataDir)];
     case 'add': {
       const { as, why } = joinRoleOf(state, subject);
       return [
@@ -99,12 +100,12 @@ function textOf(
 }
 
 /** Leaves the directory itself in place: it can be a mount point, and the etcd user often may not create a new one. */
-export function moveDataCommand(dataDir: string): string {
-  return moveCommand(`${dataDir}/member`);
+export function moveDataCommand({ dataDir, walDir }: Pick<DataPaths, 'dataDir'> & Partial<DataPaths>, stamp = SHELL_STAMP): string {
+  return setAsideCommand(dataDir, [`${dataDir}/member`, ...(walDir === undefined ? [] : [walDir])], `.replaced-${stamp}`);
 }
 
-export function moveCommand(directory: string): string {
-  return `${command('mv', directory, `${directory}.replaced-`)}$(date -u +%Y%m%dT%H%M%SZ)`;
+export function moveDirectoryCommand(dataDir: string): string {
+  return setAsideCommand(dataDir, [dataDir], `.replaced-${SHELL_STAMP}`);
 }
 
 export function doneText(step: Step, name: string): string {

@@ -52,7 +52,7 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     await checkUnchanged(locations, signal);
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
     crashPoint('restore-published');
-    return { database, builder, record, targets: published.map(builtTargetOf), warnings: warnings.flat() };
+    return { database, builder, record, targets: published.map(builtTargetOf), locations, warnings: warnings.flat() };
   } finally {
     for (const staging of stagings)
       // A failure here does not change the result. The next restore to the same path removes the staging directory.
@@ -210,7 +210,7 @@ async function publishAll(stagings: readonly Staging[], record: Buffer, { now }:
 function builtTargetOf({ location, result }: PublishedTarget): BuildResult['targets'][number] {
   const { target, data, recordPath } = location;
   const stayed = data.staying.map((name) => join(data.path, name));
-  return { ...target, kept: result.kept, stayed, rollback: result.rollback, record: recordPath };
+  return { ...target, kept: result.kept, stayed, record: recordPath };
 }
 
 function recordOf({ source, cluster, attempt, content, minor }: BuildRequest, database: BuiltDatabase, time: Date): RestoreRecord {

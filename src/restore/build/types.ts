@@ -7,6 +7,7 @@ import type { NewMember } from '../../etcd/types.ts';
 import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/owner.ts';
+import type { TargetLocation } from './directory/location.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
@@ -162,10 +163,10 @@ export interface BuildResult {
     readonly kept: readonly string[];
     /** Paths in the data directory that were left in place. */
     readonly stayed: readonly string[];
-    /** The commands that put the old data back. */
-    readonly rollback: readonly string[];
     readonly record: string;
   })[];
+  /** Where each of the targets was built. */
+  readonly locations: readonly TargetLocation[];
   /** Why etcd may be unable to use the directories. */
   readonly warnings: readonly string[];
 }

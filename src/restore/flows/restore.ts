@@ -9,6 +9,7 @@ import { omittedMemberWarnings } from '../plan/old-members.ts';
 import { type BriefSteps, briefSteps } from '../plan/remaining.ts';
 import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
+import { findRollbacks, type Rollback } from '../rollback.ts';
 import { readHostState } from './host-state.ts';
 import { findNotReplaced, type NotReplaced, recoverCommandOf } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
@@ -46,6 +47,8 @@ export interface FinishedRestore {
   readonly plan: RestorePlan;
   /** Those steps, for one screen. Undefined in a StatefulSet. */
   readonly brief: BriefSteps | undefined;
+  /** The ways back of each restored member. */
+  readonly rollbacks: ReadonlyMap<string, readonly Rollback[]>;
   readonly notReplaced: NotReplaced | undefined;
   /** The data directory of an etcd that still runs, and that the restored member replaces. */
   readonly runningOn: string | undefined;
@@ -114,6 +117,7 @@ export async function runRestore(
       performed,
       plan,
       brief,
+      rollbacks: await findAllRollbacks(done),
       notReplaced,
       runningOn: host.runningOn,
       recover: recoverCommandOf(options, prepared, planInput),
@@ -121,6 +125,13 @@ export async function runRestore(
   } finally {
     await prepared.close();
   }
+}
+
+async function findAllRollbacks({ built }: PerformedRestore): Promise<FinishedRestore['rollbacks']> {
+  const kept = built.targets.flatMap((target) => target.kept);
+  const rollbacks = new Map<string, Rollback[]>();
+  for (const location of built.locations) rollbacks.set(location.target.member, await findRollbacks(location, kept));
+  return rollbacks;
 }
 
 /** The other refusals become notes, so that the operator can fix all problems at once. */

@@ -1,6 +1,9 @@
 /** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
 import { dirname } from 'node:path';
 import type { NewMember } from '../../etcd/types.ts';
+import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';
+import { isWithin } from '../../util/mounts.ts';
+import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { quote } from '../../util/quote.ts';
@@ -112,15 +115,14 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
     `--initial-cluster-token=${cluster.token}`,
     `--initial-advertise-peer-urls=${member.peerUrls.join(',')}`,
   );
-  const moveAside = (path: string): string => `[ ! -e ${quote(path)} ] || mv ${quote(path)} ${quote(beforeRestorePath(path, time))}`;
+  const directories = [target.dataDir, ...(target.walDir === undefined ? [] : [target.walDir])];
   return {
     possible: true,
     commands: [
       target.here === true
         ? `(${MAKE_STAGING_DIR} && ${exported})`
         : `${exported} | ${ssh(hostOf(member.peerUrls[0] ?? ''), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
-      moveAside(target.dataDir),
-      ...(target.walDir === undefined ? [] : [moveAside(target.walDir)]),
+      setAsideCommand(target.dataDir, directories, beforeRestoreSuffix(time)),
       minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
       ...ownerCommands(input, target),
     ],
@@ -136,8 +138,20 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
             'etcdctl 3.4 leaves the members of the old cluster in the database, where etcd 3.6 finds them after an upgrade. A restore with etcd-warden removes them',
           ]
         : []),
+      `if ${tool} was interrupted, rename the directories that it has created, and run it again`,
+      `to roll back ${member.name}, stop etcd on all members, run this on its host, and start them:\n${etcdutlRollback(target, time)}`,
     ],
   };
+}
+
+function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string): string {
+  const wal = { directory: walDir, old: beforeRestorePath(walDir, time), aside: walDir, blocker: BLOCKER };
+  return swapCommand({
+    data: dataDir,
+    isMemberDirectory: false,
+    old: beforeRestorePath(dataDir, time),
+    wal: isWithin(walDir, dataDir) ? undefined : wal,
+  });
 }
 
 /**
@@ -162,8 +176,12 @@ function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { da
 }
 
 /** Returns the name to which `--replace` renames an existing directory. */
-export function beforeRestorePath(path: string, time: string): string {
-  return `${path}.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
+function beforeRestorePath(path: string, time: string): string {
+  return `${path}${beforeRestoreSuffix(time)}`;
+}
+
+export function beforeRestoreSuffix(time: string): string {
+  return `.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
 }
 
 export function exportedFile({ source }: PlanInput): string {

@@ -45,8 +45,8 @@ describe('the steps after a restore', () => {
 
   test('move back only the manifests that were moved away, or that they move themselves', () => {
     const plan = after('kubeadm', { mustStopEtcd: true, startedPods: ['kube-scheduler'], knownPods: ['kube-scheduler'] });
-    const moves = plan.steps.flatMap(({ commands }) => commands).filter((line) => line.startsWith('mv '));
-    expect(moves.map((line) => line.split(' ')[1])).toEqual([
+    const moves = plan.steps.flatMap(({ commands }) => commands).filter((line) => line.includes('|| mv '));
+    expect(moves.map((line) => line.split(' ').at(-2))).toEqual([
       '/etc/kubernetes/manifests/kube-scheduler.yaml',
       '/etc/kubernetes/manifests/etcd.yaml',
       '/etc/kubernetes/etcd.yaml.held-by-etcd-warden',
@@ -183,7 +183,7 @@ describe('every command on every platform', () => {
     const removed = inputs
       .map(planRestore)
       .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
-    expect(new Set(removed)).toEqual(new Set(['rm -r /var/tmp/etcd-warden-restore']));
+    expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore']));
   });
 });
 
@@ -332,7 +332,7 @@ describe('a host without etcd-warden', () => {
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
         "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db'",
-        "[ ! -e /var/lib/etcd ] || mv /var/lib/etcd /var/lib/etcd.before-restore-20261123T010000000Z",
+        "sh -ec 'data=/var/lib/etcd suffix=.before-restore-20261123T010000000Z; [ ! -e "$data/member/snap/db" ] || flock -n "$data/member/snap/db" true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }; for dir in "$data"; do if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi; done'",
         "etcdutl snapshot restore /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
         "[ ! -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R --reference=/var/lib/etcd.before-restore-20261123T010000000Z /var/lib/etcd",
         "[ -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R "$(systemctl show --property=User --value etcd):" /var/lib/etcd",
@@ -343,7 +343,7 @@ describe('a host without etcd-warden', () => {
   test('also moves the WAL directory aside', () => {
     const input = plannedInput();
     const found = commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })) });
-    expect(found).toContain('[ ! -e /wal ] || mv /wal /wal.before-restore-20261123T010000000Z');
+    expect(found[1]).toContain('for dir in "$data" /wal;');
     expect(found.join('\n')).toContain('--wal-dir=/wal');
   });
 
@@ -499,7 +499,7 @@ describe('stopping and starting', () => {
   test('moves static pods out of the manifests directory and waits until their processes have exited', () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual([
-      'mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
+      '[ ! -e /etc/kubernetes/manifests/etcd.yaml ] || mv --backup=numbered /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
       'systemctl restart kubelet && sleep 3',
       expect.stringContaining('listen-peer-urls'),
       expect.stringContaining('/cmdline'),

@@ -75,7 +75,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       title: 'remove the snapshot file',
       why: 'the file contains every secret in the cluster',
       where: 'every host with a copy',
-      commands: [`rm -r ${STAGING_DIR}`],
+      commands: [`rm -rf ${STAGING_DIR}`],
     }),
   ];
 }

@@ -7,7 +7,8 @@
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
 import { STAGING_DIR } from '../build/paths.ts';
-import { beforeRestorePath, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts, sourceCommand } from './commands.ts';
+import { beforeRestoreSuffix, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts, sourceCommand } from './commands.ts';
+import { setAsideCommand } from '../../platform/data-commands.ts';
 import type { Rancher } from '../../platform/rancher.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
@@ -73,7 +74,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
         `the reset reads the configuration file, but neither the unit's flags nor its environment: add the settings that \`systemctl cat ${unit}\` shows to this command, especially --data-dir and --token`,
         `if this host was not a server of the old cluster, add --token with the old server token (${server}/token), which decrypts the certificates and keys in the snapshot`,
         'if the configuration has etcd-s3, add --etcd-s3=false; otherwise the reset looks for the path in the bucket',
-        `if the command reports an earlier reset, run: rm ${db}/reset-flag`,
+        `if the command reports an earlier reset, run: rm -f ${db}/reset-flag`,
       ],
     }),
     step({
@@ -95,7 +96,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
       why: 'the other servers join as new members and copy the data from the first server. With their old data, they would be rejected',
       where: OTHER_SERVERS,
       // Snapshots and backups in other subdirectories stay.
-      commands: [command('mv', `${db}/etcd`, beforeRestorePath(`${db}/etcd`, time))],
+      commands: [setAsideCommand(`${db}/etcd`, [`${db}/etcd`], beforeRestoreSuffix(time))],
     }),
     ...(splitRoles
       ? [
@@ -126,7 +127,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
       title: 'remove the snapshot file',
       why: 'the file contains every secret in the cluster',
       where: FIRST_SERVER,
-      commands: [`rm -r ${STAGING_DIR}`],
+      commands: [`rm -rf ${STAGING_DIR}`],
       notes: [
         `after a few days, if the cluster is healthy, remove ${db}/etcd-old-* on the first server and ${db}/etcd.before-restore-* on the other servers`,
       ],

@@ -14,6 +14,7 @@ import { kubeadmConfigReminders } from './configure.ts';
 import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { planRestore } from './plan.ts';
 import { restartControllers } from './restart-caches.ts';
+import { type AroundSwap, aroundSwap } from './rollback-commands.ts';
 import { certificateNotes, hasApiServers, manualStartOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -21,6 +22,7 @@ export interface BriefSteps {
   readonly steps: readonly Step[];
   /** The number of the step that must succeed before clients return. Undefined if a later step starts them. */
   readonly lastBeforeClients: number | undefined;
+  readonly aroundSwap: AroundSwap | undefined;
 }
 
 /** Returns the full steps that remain on this host after these members have been restored. */
@@ -72,6 +74,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
   return {
     steps: [...beforeClients, ...startKubernetes(remaining), ...reminders],
     lastBeforeClients: startsClients ? undefined : beforeClients.length,
+    aroundSwap: aroundSwap(input),
   };
 }
 

@@ -114,7 +114,7 @@ function stopClients(input: PlanInput): PlanStep {
   });
 }
 
-function unitsOf({ unit = 'etcd', units = [] }: PlanInput): readonly string[] {
+export function unitsOf({ unit = 'etcd', units = [] }: PlanInput): readonly string[] {
   return [...new Set([unit, ...units])];
 }
 
@@ -317,12 +317,12 @@ function cleanUp({ targets, peers }: PlanInput, members: readonly MemberPlan[]):
     where: EACH_MEMBER_HOST,
     commands: [
       ...new Set(replaced.map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*'))),
-      ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
+      ...(isStaged ? [`rm -rf ${STAGING_DIR}`] : []),
     ],
     notes: [
       ...(movesNothing
         ? [`this restore moves nothing aside: any old data is still in ${formerDirectory ?? 'the directory that etcd used before'}`]
-        : []),
+        : ['each restore prints the commands that roll back its host: keep that output']),
       'look into each directory first: after a manual move, it may also contain backups or keys',
       ...(isStaged ? [STAGING_REMOVAL_NOTE] : []),
       ...copiedKeysNotes(peers),

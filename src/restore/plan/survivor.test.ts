@@ -57,7 +57,7 @@ describe("the plan to restore from a member's data directory", () => {
     expect(names(found).slice(0, 4)).toEqual(['safety-copy', 'keep-program', 'prepare-hosts', 'stop-clients']);
     expect(commandsOf(found, 'keep-program')).toMatch(/cp \/proc\/71\/exe \/opt\/x\/etcd .* \/opt\/x\/etcd --version/u);
     expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
-    expect(commandsOf(found, 'clean-up')).toContain('rm -r /opt/x');
+    expect(commandsOf(found, 'clean-up')).toContain('rm -rf /opt/x');
   });
 
   test.each([RUNNING, STOPPED])('asks for a binary if there is none to copy, and requires it for the export', (survivor) => {

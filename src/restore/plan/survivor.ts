@@ -198,6 +198,6 @@ function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
 }
 
 function cleanUp(last: PlanStep, { noEtcd }: PlannedSurvivor): PlanStep {
-  const removals = [STAGING_DIR, noEtcd?.directory ?? STAGING_DIR].map((directory) => `rm -r ${directory}`);
+  const removals = [STAGING_DIR, noEtcd?.directory ?? STAGING_DIR].map((directory) => `rm -rf ${directory}`);
   return { ...last, commands: [...new Set([...last.commands, ...removals])], notes: [...new Set([...last.notes, STAGING_REMOVAL_NOTE])] };
 }

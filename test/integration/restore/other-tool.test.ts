@@ -89,7 +89,7 @@ test('--replace names both clusters, leaves a store in the data directory in pla
   expect(stdout).toContain(`left in place: ${inside}`);
   expect(readdirSync(dataDir)).toEqual(['backups', 'member', expect.stringMatching(/^member\.before-restore-/u)]);
   expect(wal()).not.toEqual(before);
-  await run('sh', ['-c', /^ +(mv .* && mv .*)$/mu.exec(stdout)![1]!], {});
+  await run('sh', ['-c', /^ +(sh -ec .*)$/mu.exec(stdout)![1]!], {});
   expect(wal()).toEqual(before);
 
   // The cluster that a restore of this backup created is related to it.

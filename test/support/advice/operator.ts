@@ -107,7 +107,7 @@ export function replacementOperator(world: World): { readonly see: (text: string
   let [moving, starting]: (Promise<unknown> | undefined)[] = [];
   return {
     see(text) {
-      const move = /^move the old data of .*\n\n +(mv .+)\n/m.exec(text)?.[1];
+      const move = /^move the old data of .*\n\n +(sh -ec .+)\n/m.exec(text)?.[1];
       if (move !== undefined) moving ??= world.shell(move);
       const environment = environmentIn(text);
       const member = cluster.members.find(({ name }) => name === environment['ETCD_NAME']);

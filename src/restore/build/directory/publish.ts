@@ -24,7 +24,6 @@ import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
 import { syncDirectory } from '../../../store/local/directories.ts';
 import { copySelinuxLabel } from '../../../store/local/selinux-label.ts';
 import { temporaryName } from '../../../store/temporary-files.ts';
-import { command, quote } from '../../../util/quote.ts';
 import { writeNew } from './durable.ts';
 import type { Blocker } from './leftovers.ts';
 import type { BuildRequest } from '../types.ts';
@@ -39,8 +38,6 @@ const LABEL_HINT =
 
 export interface Published {
   readonly kept: readonly string[];
-  /** The commands that put the old data back. They delete nothing. */
-  readonly rollback: readonly string[];
   /** Removes the blocker. After that, nothing can be undone. */
   finish(): Promise<void>;
   /**
@@ -87,21 +84,18 @@ export async function publish(staging: Staging, record: Buffer, time: Date): Pro
   const renames = new Renames(BUILDING);
   const suffix = `${KEPT_SUFFIX}${stampOf(time)}`;
   const { from, to } = dataRename(staging);
-  const rollback: string[] = [];
   try {
     await putRecord(location, record, suffix, renames);
     crashPoint('restore-recorded');
     if (location.wal !== undefined && wal !== undefined) {
       await putBlocker(location.wal, join(wal.directory, WAL_DIRECTORY), renames);
       crashPoint('restore-wal-blocked');
-      const kept = await setWalAside(location.wal, suffix, renames);
-      if (kept !== undefined) rollback.push(swapCommand(location.wal.path, kept, location.wal.built === 'inside'));
+      await setWalAside(location.wal, suffix, renames);
       crashPoint('restore-old-wal-aside');
     }
     if (location.data.contents.length > 0) {
       const kept = await renames.setAside(to, `${to}${suffix}`);
       renames.kept.push(kept);
-      rollback.push(swapCommand(to, kept, false));
     }
     crashPoint('restore-old-data-aside');
     await renames.put(
@@ -119,7 +113,6 @@ export async function publish(staging: Staging, record: Buffer, time: Date): Pro
   }
   return {
     kept: renames.kept,
-    rollback,
     finish: async () => {
       if (location.wal === undefined) return;
       await rm(join(location.wal.path, BLOCKER), { force: true });
@@ -127,13 +120,6 @@ export async function publish(staging: Staging, record: Buffer, time: Date): Pro
     },
     undo: (cause) => renames.undo(cause),
   };
-}
-
-/** @param isMounted the WAL directory cannot be renamed, so its files are exchanged */
-function swapCommand(path: string, kept: string, isMounted: boolean): string {
-  const undone = `${kept.slice(0, kept.lastIndexOf(KEPT_SUFFIX))}.rolled-back-${kept.split(KEPT_SUFFIX).at(-1)}`;
-  if (!isMounted) return `${command('mv', path, undone)} && ${command('mv', kept, path)}`;
-  return `${command('mkdir', undone)} && mv ${quote(path)}/*.wal ${quote(undone)} && mv ${quote(kept)}/*.wal ${quote(path)}`;
 }
 
 function dataRename({ location, data }: Staging): { readonly from: string; readonly to: string } {
@@ -166,13 +152,12 @@ async function putBlocker(wal: Directory, staged: string, renames: Renames): Pro
 }
 
 /** Moves only the files: the WAL directory stays, with the blocker in it. */
-async function setWalAside({ path, built, contents }: Directory, suffix: string, renames: Renames): Promise<string | undefined> {
+async function setWalAside({ path, built, contents }: Directory, suffix: string, renames: Renames): Promise<void> {
   const old = contents.filter((name) => name !== BLOCKER);
-  if (old.length === 0) return undefined;
+  if (old.length === 0) return;
   const logs = old.filter((name) => name.endsWith('.wal')).toSorted();
   const others = old.filter((name) => !name.endsWith('.wal'));
   const wanted = built === 'beside' ? `${path}${suffix}` : join(path, `${basename(path)}${suffix}`);
   const kept = await renames.setContentAside(path, [...logs, ...others], wanted);
   renames.kept.push(kept);
-  return kept;
 }

@@ -357,7 +357,7 @@ securityContext: ${security}`,
       name: 'restore-files',
       projected: { defaultMode: 0o440, sources: [{ secret: { name: 'store-keys' } }, { secret: { name: 'db-restore' } }] },
     });
-    expect(stepOf(plan, 'clean-up').commands.at(-1)).toBe('kubectl -n shop delete secret db-restore');
+    expect(stepOf(plan, 'clean-up').commands.at(-1)).toBe('kubectl -n shop delete secret db-restore --ignore-not-found');
   });
 
   test('that checks a Bitnami cluster authenticates with the password from its Secret', () => {

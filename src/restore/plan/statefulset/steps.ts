@@ -78,6 +78,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
           kubectl('logs', '--prefix', '--tail=20', '-l', `${JOB_LABEL}=${pods.set.name}`),
           kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${pods.set.name}`),
         ].join('\n'),
+        "keep those logs: each has the line that rolls back its volume. To use it, stop all etcd pods as above, run it in a pod with that Job's user and mounts, and start the pods as below",
       ],
     }),
     step({
@@ -117,7 +118,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       where: KUBECTL_HOST,
       commands: [
         ...createCommands(...manifests(plan, jobs, 'clean-up')),
-        ...(pods.files.length === 0 ? [] : [kubectl('delete', 'secret', restoreSecretName(pods.set.name))]),
+        ...(pods.files.length === 0 ? [] : [kubectl('delete', 'secret', restoreSecretName(pods.set.name), '--ignore-not-found')]),
         ...(isObject(before) && Object.values(before).includes('Delete') ? [kubectl('patch', object, ...policy(before))] : []),
       ],
       notes: ['the Jobs remove every *.before-restore-* on the volumes, also those of earlier restores and recoveries'],

@@ -1,0 +1,104 @@
+/**
+ * Builds the printed commands that move etcd's data. After a lost connection, an operator cannot know whether a command
+ * has run. So each is safe to repeat, also after an interruption and on another host, and deletes no data.
+ *
+ * Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
+ */
+import { join } from 'node:path/posix';
+import { hex } from '../etcd/ids.ts';
+import { varintBytes } from '../mvcc/protobuf.ts';
+import { command, oneLine, quote } from '../util/quote.ts';
+
+/** The time at which the command runs, in the form of `stampOf`. */
+export const SHELL_STAMP = '$(date -u +%Y%m%dT%H%M%SZ)';
+
+export interface Swap {
+  /** The data directory, or its `member` directory. */
+  readonly data: string;
+  readonly isMemberDirectory: boolean;
+  /** The directory that takes its place. */
+  readonly old: string;
+  /** Set if the WAL is outside of `data`. */
+  readonly wal: WalSwap | undefined;
+}
+
+/** A WAL directory can be a mount point, so only its files are moved. */
+export interface WalSwap {
+  readonly directory: string;
+  /** Undefined if the old data had no WAL there. */
+  readonly old: string | undefined;
+  /** The current files go to this path plus `.rolled-back-TIME`. */
+  readonly aside: string;
+  /** The name of the file that keeps etcd from starting without a WAL. */
+  readonly blocker: string;
+}
+
+const NOTHING_TO_SWAP = 'exec echo "nothing changed: $old is already back, or on another host"';
+const SWAP_DATA = ['[ ! -e "$data" ] || mv -T "$data" "$data.rolled-back-$now"', 'mv -T "$old" "$data"'];
+
+/** Puts old data back, and keeps the current data as `NAME.rolled-back-TIME`. */
+export function swapCommand({ data, isMemberDirectory, old, wal }: Swap): string {
+  const database = isMemberDirectory ? '"$data/snap/db"' : '"$data/member/snap/db"';
+  const prepare = [refuseIfLocked(database), `now=${SHELL_STAMP}`];
+  const moves = wal === undefined ? [`[ -e "$old" ] || ${NOTHING_TO_SWAP}`, ...prepare, ...SWAP_DATA] : swapWithWal(wal, prepare);
+  return script([`old=${quote(old)} data=${quote(data)}`, ...moves, 'echo rolled back']);
+}
+
+/** Uses the order of a restore, which restore/build/directory/publish.ts explains. The blocker also marks a swap as unfinished. */
+function swapWithWal({ directory, old, aside, blocker }: WalSwap, prepare: readonly string[]): string[] {
+  const variables = `wal=${quote(directory)} blocker=${quote(join(directory, blocker))}`;
+  const swapData = [
+    'touch "$blocker"',
+    `aside=${quote(aside)}.rolled-back-$now`,
+    'mkdir -p -m 700 "$aside"',
+    'for file in "$wal"/[0-9]*.wal; do [ ! -e "$file" ] || mv "$file" "$aside"; done',
+    ...SWAP_DATA,
+  ];
+  if (old === undefined) return [variables, `[ -e "$old" ] || ${NOTHING_TO_SWAP}`, ...prepare, ...swapData, 'rm "$blocker"'];
+  return [
+    `${variables} oldwal=${quote(old)}`,
+    `[ -e "$old" ] || [ -e "$blocker" ] || ${NOTHING_TO_SWAP}`,
+    'ls "$oldwal" >/dev/null',
+    ...prepare,
+    `if [ -e "$old" ]; then ${oneLine(swapData)}; fi`,
+    'ls -Ar "$oldwal" | while read -r file; do mv "$oldwal/$file" "$wal"; done',
+    'rm "$blocker"',
+    'rmdir "$oldwal"',
+  ];
+}
+
+/**
+ * Renames the data of a stopped member. With a fixed suffix, a repeated command leaves the new data alone.
+ * @param directories the data directory or its `member` directory, and any separate WAL directory
+ * @param suffix is expanded by the shell
+ */
+export function setAsideCommand(dataDir: string, directories: readonly string[], suffix: string): string {
+  const move = 'if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi';
+  // An operator who fills in the data directory has to do so only once.
+  const names: Readonly<Record<string, string>> = { [dataDir]: '"$data"', [`${dataDir}/member`]: '"$data/member"' };
+  return script([
+    `data=${quote(dataDir)} suffix=${suffix}`,
+    refuseIfLocked('"$data/member/snap/db"'),
+    `for dir in ${directories.map((path) => names[path] ?? quote(path)).join(' ')}; do ${move}; done`,
+  ]);
+}
+
+/** For the sidecar, which cannot stop etcd. The data is moved only if it is of that cluster, whose ID is at the start of each WAL file. */
+export function setAsideClusterCommand(dataDir: string, clusterId: bigint): string {
+  const storedId = Buffer.from(varintBytes(clusterId)).toString('hex');
+  const isOfCluster = `head -c 64 "$data"/member/wal/*.wal | od -An -v -tx1 | tr -cd 0-9a-f | grep -q ${storedId}`;
+  return script([
+    `data=${quote(dataDir)}`,
+    `${isOfCluster} || exec echo "nothing changed: $data has no data of cluster ${hex(clusterId)}"`,
+    `mv -T "$data" "$data.replaced-${SHELL_STAMP}"`,
+  ]);
+}
+
+/** A running etcd locks its database. flock(1) then exits with 1; any other code means that it cannot tell, or is not installed. */
+function refuseIfLocked(database: string): string {
+  return `[ ! -e ${database} ] || flock -n ${database} true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }`;
+}
+
+function script(statements: readonly string[]): string {
+  return command('sh', '-ec', oneLine(statements));
+}
