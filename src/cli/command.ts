@@ -43,6 +43,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly hasSideEffects?: true;
+  /** The loss of the terminal stops the command gracefully, as Ctrl-C does. */
+  readonly stopsOnHangup?: true;
   run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
   ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;

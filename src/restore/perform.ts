@@ -9,13 +9,13 @@ import { displayKey } from '../inspect/display/text.ts';
 import type { LossAccount } from './loss/account/types.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
-import { buildMembers } from './build/build.ts';
+import { buildMembers, type BuiltMembers } from './build/build.ts';
 import { withFallbackHint } from './fallback-hint.ts';
 import type { PreparedRestore } from './prepare/prepare.ts';
-import type { BuildResult, NewCluster } from './build/types.ts';
+import type { BuildResult, NewCluster, OnSwap } from './build/types.ts';
 
 export interface PerformedRestore {
-  readonly built: BuildResult;
+  readonly built: BuiltMembers;
   /** What the operator has seen. Null if the directories have no data to replace. */
   readonly loss: LossAccount | null;
   /** Names of the stores that have the restore record. */
@@ -25,20 +25,22 @@ export interface PerformedRestore {
   readonly unchangedWarnings: readonly string[];
 }
 
+interface PerformOptions extends Pick<PerformedRestore, 'loss'> {
+  readonly stores: readonly Store[];
+  readonly isRecovery?: boolean;
+  readonly onSwap?: OnSwap;
+}
+
 /** @throws WardenError the first refusal, before anything is changed */
 export async function performRestore(
   prepared: PreparedRestore,
-  {
-    stores,
-    loss,
-    isRecovery = false,
-  }: Pick<PerformedRestore, 'loss'> & { readonly stores: readonly Store[]; readonly isRecovery?: boolean },
+  { stores, loss, isRecovery = false, onSwap }: PerformOptions,
   context: JobContext,
 ): Promise<PerformedRestore> {
   const [refusal] = prepared.refusals;
   if (refusal !== undefined) throw refusal;
   // A failed build rolls back its directories, so only the hint about other backups is added here.
-  const built = await buildMembers(prepared.request, context).catch((error: unknown) => {
+  const built = await buildMembers(prepared.request, context, onSwap).catch((error: unknown) => {
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);

@@ -50,6 +50,6 @@ test('a rollback finds the WAL that a killed restore has moved before the data',
   const files = attemptFiles();
   const oldWal = files.at(nameAt(1, 'wal.before-restore'));
   mkdirSync(oldWal);
-  files.data(nameAt(2), 'a1');
+  mkdirSync(files.at(`${nameAt(2)}/member/snap`), { recursive: true });
   expect(await commandsFor(files.at('etcd'), [], files.at('wal'))).toEqual([expect.stringContaining(`oldwal=${oldWal};`)]);
 });

@@ -7,7 +7,7 @@
  */
 import { basename, join } from 'node:path';
 import { moveReasonOf } from '../data-dir/moved-away.ts';
-import { listSetAside, stampIn } from '../data-dir/set-aside.ts';
+import { listSetAside } from '../data-dir/set-aside.ts';
 import { readAttempts, type SetAsideData } from '../platform/attempts/read.ts';
 import { type Swap, swapCommand, type WalSwap } from '../platform/data-commands.ts';
 import { isWithin } from '../util/mounts.ts';
@@ -22,18 +22,35 @@ export interface Rollback extends Pick<SetAsideData, 'clusterId' | 'builtBy'> {
  * @param kept the paths to which this restore has moved data
  * @returns the newest data first
  */
-export async function findRollbacks({ data, wal, walInside, target }: TargetLocation, kept: readonly string[]): Promise<Rollback[]> {
-  const walDir = wal?.path ?? (target.walDir && join(data.path, walInside));
-  const { setAside } = await readAttempts({ dataDir: data.path, walDir });
-  // The data directory of another member can have this one's name as its prefix, as `etcd.events` has.
-  const prefixes = [data.path, join(data.path, 'member')].map((path) => `${path}.`);
-  const own = setAside.filter(({ dataDir, reason, stamp }) => prefixes.some((prefix) => dataDir === `${prefix}${reason}-${stamp}`));
+export async function findRollbacks(location: TargetLocation, kept: readonly string[]): Promise<Rollback[]> {
+  const { data, wal } = location;
+  const own = await readVersions(location);
   const rollbacks: Rollback[] = [];
   for (const old of chooseVersions(own, kept)) {
     const swap = { ...dataSwapOf(data, old), wal: wal && walSwapOf(wal, await findOldWal(wal, old, own)) };
     rollbacks.push({ clusterId: old.clusterId, builtBy: old.builtBy, command: swapCommand(swap) });
   }
   return rollbacks;
+}
+
+/** `walDir` is set only if a separate WAL was moved with the data, and belongs to it. */
+async function readVersions({ data, wal, walInside, target }: TargetLocation): Promise<SetAsideData[]> {
+  const plain = await readSetAside(data.path, undefined);
+  if (target.walDir === undefined) return plain;
+  const walDir = wal?.path ?? join(data.path, walInside);
+  const withMovedWal = (await readSetAside(data.path, walDir)).filter((each) => each.walDir !== walDir);
+  return plain.map((version) => {
+    // A restore without --wal-dir has put its WAL into the data.
+    const hasOwnWal = version.builtBy === 'restore';
+    return hasOwnWal ? version : (withMovedWal.find(({ dataDir }) => dataDir === version.dataDir) ?? version);
+  });
+}
+
+async function readSetAside(path: string, walDir: string | undefined): Promise<SetAsideData[]> {
+  const { setAside } = await readAttempts({ dataDir: path, walDir });
+  // The data directory of another member can have this one's name as its prefix, as `etcd.events` has.
+  const origins = [path, join(path, 'member')];
+  return setAside.filter(({ dataDir, reason, stamp }) => origins.some((origin) => dataDir === `${origin}.${reason}-${stamp}`));
 }
 
 function chooseVersions(setAside: readonly SetAsideData[], kept: readonly string[]): SetAsideData[] {
@@ -64,10 +81,13 @@ function walSwapOf({ path, buildDirectory }: Directory, old: string | undefined)
   return { directory: path, old, aside: join(buildDirectory, basename(path)), blocker: BLOCKER };
 }
 
-/** A restore that was killed may have moved only the WAL. The next restore has then moved the data, with a later time in its name. */
+/**
+ * Data and its WAL can be moved by different restores: the first was killed between the two, or lacked --wal-dir. The
+ * WAL is then the newest that belongs to no other data.
+ */
 async function findOldWal(wal: Directory, old: SetAsideData, all: readonly SetAsideData[]): Promise<string | undefined> {
-  if (old.walDir !== wal.path) return old.walDir;
-  const previous = (await listSetAside(wal.path)).findLast((path) => moveReasonOf(path) === old.reason && stampIn(path) < old.stamp);
-  const hasOwner = all.some(({ walDir }) => walDir === previous);
-  return hasOwner ? undefined : previous;
+  const hasWal = old.walDir !== undefined || old.clusterId !== undefined;
+  if (hasWal) return old.walDir;
+  const owned = new Set(all.map(({ walDir }) => walDir));
+  return (await listSetAside(wal.path)).findLast((path) => moveReasonOf(path) === old.reason && !owned.has(path));
 }

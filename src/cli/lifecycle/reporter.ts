@@ -65,7 +65,7 @@ export class Reporter {
   }
 
   reportSignal(name: string): void {
-    if (this.#request.isDaemon) return;
+    if (this.#request.isDaemon || name === 'SIGHUP') return;
     const repeat = name === 'SIGINT' ? 'press Ctrl-C' : 'send it';
     this.progress.note(`${name}: stopping; ${repeat} again to exit immediately`);
   }

@@ -37,6 +37,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   if (definition.hasSideEffects === true) keepRunningOnClosedPipe();
 
   const stop = stopOnSignals((name) => reporter.reportSignal(name));
+  if (definition.stopsOnHangup === true) stop.includeHangup();
   try {
     reporter.reportWaiting();
     const result = await definition.run(invocationOf(request, config, reporter, stop.signal));

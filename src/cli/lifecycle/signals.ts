@@ -7,11 +7,12 @@ import { WardenError } from '../../errors.ts';
 export function stopOnSignals(
   announce: (name: string) => void,
   exit: (code: number) => void = (code) => process.exit(code),
-): { signal: AbortSignal; remove: () => void } {
+): { signal: AbortSignal; includeHangup: () => void; remove: () => void } {
   const controller = new AbortController();
   const stop = (name: NodeJS.Signals): void => {
     if (controller.signal.aborted) {
-      exit(130);
+      // Both the shell and the kernel report a lost terminal.
+      if (name !== 'SIGHUP') exit(130);
       return;
     }
     announce(name);
@@ -20,5 +21,9 @@ export function stopOnSignals(
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
-  return { signal: controller.signal, remove: () => void process.off('SIGINT', stop).off('SIGTERM', stop) };
+  return {
+    signal: controller.signal,
+    includeHangup: () => void process.on('SIGHUP', stop),
+    remove: () => void process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop),
+  };
 }

@@ -4,6 +4,7 @@ import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
+import type { OnSwap } from '../../restore/build/types.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
@@ -18,6 +19,7 @@ import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import { previewDisk } from './candidates-report.ts';
 import { withChangeStores } from './change-stores.ts';
+import { explainInterruption } from './interruption.ts';
 import { parseRestoreOptions, searchOptionsOf, snapshotFileOf } from './options.ts';
 import { printPlan, type RestoreCall } from './plan.ts';
 import { planFlagsOf } from './plan-input.ts';
@@ -26,23 +28,29 @@ import { restoredJson, restoredText } from './restored.ts';
 
 const NO_BACKUPS = { stores: [], catalog: undefined };
 
-export async function restore(invocation: RestoreInvocation): Promise<CommandResult> {
+export function restore(invocation: RestoreInvocation): Promise<CommandResult> {
+  const { context, output } = invocation;
+  const print = (text: string): void => printNote(output, text);
+  return explainInterruption((onSwap) => openAndRun(invocation, onSwap), context.signal, print);
+}
+
+async function openAndRun(invocation: RestoreInvocation, onSwap: OnSwap): Promise<CommandResult> {
   const pods = await readStatefulSetIfPlanned(invocation);
   const { fromDataDir, onto } = invocation.options;
   const isFile = snapshotFileOf(invocation) !== undefined;
   const isMemberDataOnly = fromDataDir !== undefined && onto === undefined;
-  if (isFile || isMemberDataOnly) return runWithoutStores(invocation, pods);
-  return runWithStores(invocation, pods);
+  if (isFile || isMemberDataOnly) return runWithoutStores(invocation, pods, onSwap);
+  return runWithStores(invocation, pods, onSwap);
 }
 
 /** The stores are opened later, and only if a member's database turns out to be damaged. */
-async function runWithoutStores(invocation: RestoreInvocation, pods: RestoreCall['pods']): Promise<CommandResult> {
+async function runWithoutStores(invocation: RestoreInvocation, pods: RestoreCall['pods'], onSwap: OnSwap): Promise<CommandResult> {
   const settings = settingsForFile(invocation.loaded);
   const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
-  return dispatch({ invocation, settings, inputs: { ...inputs, withBackups: backupsOnDemand(invocation) }, pods });
+  return dispatch({ invocation, settings, inputs: { ...inputs, withBackups: backupsOnDemand(invocation) }, pods }, onSwap);
 }
 
-async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['pods']): Promise<CommandResult> {
+async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['pods'], onSwap: OnSwap): Promise<CommandResult> {
   let isListed = false;
   try {
     return await withCatalog(
@@ -53,7 +61,7 @@ async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['p
         storesNamed(invocation, stores); // rejects an unknown --store
         return withChangeStores(invocation, backupSource, async (changeStores) => {
           const inputs = await loadInputs(invocation, settings, { stores, catalog, changeStores });
-          return dispatch({ invocation, settings, inputs, pods });
+          return dispatch({ invocation, settings, inputs, pods }, onSwap);
         });
       },
       // Do not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned.
@@ -65,7 +73,7 @@ async function runWithStores(invocation: RestoreInvocation, pods: RestoreCall['p
     // Plan without the stores: a member may still have the data.
     const settings = settingsForFile(invocation.loaded);
     const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
-    return dispatch({ invocation, settings, inputs, pods }, error);
+    return dispatch({ invocation, settings, inputs, pods }, onSwap, error);
   }
 }
 
@@ -85,14 +93,14 @@ async function loadInputs(
 }
 
 /** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
-async function dispatch(call: RestoreCall, noBackupError?: WardenError): Promise<CommandResult> {
+async function dispatch(call: RestoreCall, onSwap: OnSwap, noBackupError?: WardenError): Promise<CommandResult> {
   const { invocation, settings } = call;
   const options = parseRestoreOptions(invocation, settings, invocation.context.config.stateDir);
   if (invocation.options.preview === true) {
     if (noBackupError !== undefined) throw noBackupError;
     return printPreview(call, call.pods?.podRestoreFor(options).restoreOptions ?? options);
   }
-  return invocation.options.plan === true ? printPlan(call, options, noBackupError) : restoreMembers(call, options);
+  return invocation.options.plan === true ? printPlan(call, options, noBackupError) : restoreMembers(call, options, onSwap);
 }
 
 async function printPreview({ invocation, settings, inputs }: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
@@ -105,7 +113,11 @@ async function printPreview({ invocation, settings, inputs }: RestoreCall, optio
   return { ...result, json: { outcome: 'previewed', ...json } };
 }
 
-async function restoreMembers({ invocation, settings, inputs }: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
+async function restoreMembers(
+  { invocation, settings, inputs }: RestoreCall,
+  options: RestoreOptions,
+  onSwap: OnSwap,
+): Promise<CommandResult> {
   const { context, output } = invocation;
   const finished = await runRestore(
     options,
@@ -124,6 +136,7 @@ async function restoreMembers({ invocation, settings, inputs }: RestoreCall, opt
         }
       },
       confirm: (old, source) => confirmReplacement(invocation, old, source),
+      onSwap,
       isPrompted: invocation.prompt !== undefined && !invocation.json && invocation.options.yes !== true,
     },
     context,

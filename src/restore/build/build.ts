@@ -20,13 +20,18 @@ import { resolveLocation, type TargetLocation } from './directory/location.ts';
 import { findOwnerWarnings } from './directory/owner.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
 import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
-import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext } from './types.ts';
+import type { BuildRequest, BuildResult, BuiltDatabase, OnSwap, RestoreContext } from './types.ts';
+
+export interface BuiltMembers extends BuildResult {
+  /** The directories of the targets, as they were before. */
+  readonly locations: readonly TargetLocation[];
+}
 
 /**
  * On failure, rolls back all directories and removes the new files.
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
-export async function buildMembers(request: BuildRequest, context: RestoreContext): Promise<BuildResult> {
+export async function buildMembers(request: BuildRequest, context: RestoreContext, onSwap?: OnSwap): Promise<BuiltMembers> {
   const { cluster, minor, source } = request;
   const { signal, logger } = context;
   requireMembers(request);
@@ -50,7 +55,9 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
 
     signal.throwIfAborted();
     await checkUnchanged(locations, signal);
+    onSwap?.('started');
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
+    onSwap?.('finished');
     crashPoint('restore-published');
     return { database, builder, record, targets: published.map(builtTargetOf), locations, warnings: warnings.flat() };
   } finally {

@@ -7,7 +7,6 @@ import type { NewMember } from '../../etcd/types.ts';
 import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/owner.ts';
-import type { TargetLocation } from './directory/location.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
@@ -165,10 +164,12 @@ export interface BuildResult {
     readonly stayed: readonly string[];
     readonly record: string;
   })[];
-  /** Where each of the targets was built. */
-  readonly locations: readonly TargetLocation[];
   /** Why etcd may be unable to use the directories. */
   readonly warnings: readonly string[];
 }
 
 export type RestoreContext = Pick<JobContext, 'logger' | 'signal' | 'progress' | 'now'>;
+
+/** How far a restore has got with moving its directories into place. */
+export type SwapState = 'not-started' | 'started' | 'finished';
+export type OnSwap = (state: SwapState) => void;

@@ -1,5 +1,6 @@
 /** Builds the data directories of the members on this host. */
 import type { JobContext } from '../../context.ts';
+import type { OnSwap } from '../build/types.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
@@ -37,6 +38,7 @@ export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> 
   confirm(old: OldData, source: string): Promise<void>;
   /** Whether `confirm` prompts the operator. */
   readonly isPrompted: boolean;
+  readonly onSwap: OnSwap;
 }
 
 export interface FinishedRestore {
@@ -92,7 +94,7 @@ export async function runRestore(
       await run.confirm(old, source.name);
     }
 
-    const done = await performRestore(prepared, { stores: inputs.stores, loss }, context);
+    const done = await performRestore(prepared, { stores: inputs.stores, loss, onSwap: run.onSwap }, context);
     const ended = await endUnfinishedRecoveries(prepared);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);

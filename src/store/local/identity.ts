@@ -21,7 +21,7 @@ export interface DiskIdentity {
 export type IdentityReader = (directory: string, known?: DiskIdentity) => Promise<DiskIdentity | undefined>;
 
 /** On these, one device is one file system. A share or a FUSE pool can show several disks under one device. */
-const LOCAL_TYPES: ReadonlySet<string> = new Set(['ext2', 'ext3', 'ext4', 'xfs', 'btrfs', 'zfs', 'f2fs', 'tmpfs', 'overlay']);
+export const LOCAL_TYPES: ReadonlySet<string> = new Set(['ext2', 'ext3', 'ext4', 'xfs', 'btrfs', 'zfs', 'f2fs', 'tmpfs', 'overlay']);
 /** These derive the `f_fsid` of statfs(2) from their UUID. XFS derives it from the device number. */
 const UUID_TYPES: ReadonlySet<string> = new Set(['ext2', 'ext3', 'ext4', 'btrfs']);
 /** Node's statfs lacks `f_fsid`. The container image has only busybox. */

@@ -672,7 +672,7 @@ function heavySnapshot(path: string): void {
   writeFileSync(path, Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]));
 }
 
-test('Ctrl-C during a restore leaves nothing behind', async () => {
+test.each(['SIGINT', 'SIGHUP'])('%s during a restore leaves nothing behind, and says that no data was replaced', async (signal) => {
   const file = join(testDirectory, 'heavy.db');
   heavySnapshot(file);
   const targets = join(testDirectory, 'targets');
@@ -687,11 +687,14 @@ import { isMainThread } from 'node:worker_threads';
 const looking = setInterval(() => {
   if (!isMainThread || readdirSync(${JSON.stringify(targets)}).length === 0) return;
   clearInterval(looking);
-  process.kill(process.pid, 'SIGINT');
+  process.kill(process.pid, '${signal}');
 }, 1).unref();
 `,
   );
   const env = { NODE_OPTIONS: `--import=${preload}` };
-  expect(await runWarden(['restore', file, '--data-dir', join(targets, 'data'), ...quiet], { env })).toMatchObject({ code: 130 });
+  expect(await runWarden(['restore', file, '--data-dir', join(targets, 'data'), ...quiet], { env })).toMatchObject({
+    code: 130,
+    stderr: expect.stringContaining('NOT replaced'),
+  });
   expect(readdirSync(targets)).toEqual([]);
 });

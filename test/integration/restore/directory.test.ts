@@ -20,6 +20,7 @@ import { findProcessUsing } from '../../../src/data-dir/in-use.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { restoreContext, snapshotSource } from '../../support/restore/database-source.ts';
+import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 import { runBuild, requestOf, type BuildSpec, type BuildReport } from './build-child.ts';
@@ -315,6 +316,38 @@ describe('a disk', () => {
       reason: 'not enough disk space for the plain snapshot file that etcdutl reads',
     });
     expect(runBuildVia(mounted, buildSpec({ ...requested, builder: 'etcdutl' }))).toMatchObject({ ok: false, code: 'disk-full' });
+  });
+
+  test.runIf(canMount)('with room for one restore is enough after a restore was killed in another container', () => {
+    mkdirSync(at('disk'));
+    const size = 64_000_000 + 2 ** 20 + Math.ceil(1.5 * statSync(snapshot).size);
+    const script = [
+      `mount -t tmpfs -o size=${size} tmpfs ${at('disk')}`,
+      // The first process of a PID namespace cannot kill itself.
+      `ETCD_WARDEN_TEST=1 ETCD_WARDEN_CRASH_AT=restore-built unshare -pf sh -c '! "$@"' sh "$@"`,
+      `ls -A ${at('disk')}`,
+      '"$@" >&2',
+      `ls -A ${at('disk')}`,
+    ].join('\n');
+    const restore = [
+      process.execPath,
+      WARDEN,
+      'restore',
+      snapshot,
+      '--data-dir',
+      at('disk'),
+      '--platform',
+      'plain',
+      '--builder',
+      'native',
+      '--state-dir',
+      at('state'),
+    ];
+    const { stdout, stderr } = spawnSync('unshare', ['-rmn', 'sh', '-ec', script, 'sh', ...restore], {
+      encoding: 'utf8',
+      timeout: 120_000,
+    });
+    expect(stdout, stderr).toMatch(/^\.disk\.restore-\S+\nmember\n$/);
   });
 
   test.runIf(canMount)('that is mounted inside the old data is refused, because the old WAL would reappear after the next boot', () => {

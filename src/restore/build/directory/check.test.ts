@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import {
   chmodSync,
   existsSync,
@@ -12,13 +13,14 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../../test/support/watchdog.ts';
 import { copySelinuxLabel } from '../../../store/local/selinux-label.ts';
 import type { BuildTarget } from '../types.ts';
 import { checkTargets } from './check.ts';
 import { findLeftovers, removeLeftovers } from './leftovers.ts';
 import { resolveLocation, stagingName } from './location.ts';
+import { listenAsWriter } from './writer-socket.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -166,6 +168,25 @@ describe('the leftovers of a killed restore', () => {
     expect((await findLeftovers(location)).staging).toEqual([staging]);
     await removeLeftovers(location, await findLeftovers(location));
     expect(readdirSync(directory)).toEqual([]);
+  });
+
+  test('from another container or boot are removed at once', async () => {
+    const staging = at(stagingName('m1', DEAD));
+    mkdirSync(staging);
+    spawnSync(process.execPath, ['-e', "net.createServer().listen('writer.sock', () => process.kill(process.pid, 'SIGKILL'))"], {
+      cwd: staging,
+    });
+    expect((await findLeftovers(await resolveLocation(target('m1', at('m1'))))).staging).toEqual([staging]);
+  });
+
+  test('do not include the data of a suspended restore in another container, which a full disk names', async () => {
+    const staging = at(stagingName('m1', DEAD));
+    mkdirSync(staging);
+    onTestFinished(await listenAsWriter(staging));
+    for (const path of [join(staging, 'writer.sock'), staging]) utimesSync(path, 1, 1);
+    await expect(checkTargets([target('m1', at('m1'))], { neededBytes: 2 ** 50, replace: false })).rejects.toMatchObject({
+      hint: expect.stringContaining(`the hidden directory ${staging}`),
+    });
   });
 
   test('are kept if they belong to a different directory, or only have a similar name', async () => {

@@ -14,7 +14,7 @@ import { readFreeBytes } from '../../../store/local/free-space.ts';
 import { command } from '../../../util/quote.ts';
 import { abortAfter } from '../../../util/timeouts.ts';
 import type { BuildTarget } from '../types.ts';
-import { findLeftovers } from './leftovers.ts';
+import { findLeftovers, listStagedData, readUsedBytes } from './leftovers.ts';
 import { checkOwner, resolveOwner } from './owner.ts';
 import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './location.ts';
 import { WAL_FILE_BYTES } from './wal.ts';
@@ -48,7 +48,10 @@ export async function checkTargets(targets: readonly BuildTarget[], options: Che
 export async function checkLocations(locations: readonly TargetLocation[], options: CheckOptions): Promise<void> {
   refuseSharedDirectories(locations);
   for (const location of locations) await checkLocation(location, options);
-  await checkSpace(locations.flatMap((location, index) => spaceRequirementsOf(location, options, index === 0)));
+  const leftovers = await Promise.all(locations.map(findLeftovers));
+  const removable = leftovers.flatMap(({ staging, data }) => (data === undefined ? staging : [...staging, data]));
+  const requirements = locations.flatMap((location, index) => spaceRequirementsOf(location, options, index === 0));
+  await checkSpace(requirements, removable);
 }
 
 /** Rechecks before anything is moved. Building takes minutes, and etcd may have started in the meantime. */
@@ -111,7 +114,7 @@ function refuseOccupied({ path, built, contents, staying }: Directory, isData: b
   throw refused(
     `the ${isData ? 'data' : 'WAL'} directory ${path} is not empty: it contains ${listFirstNames(contents)}`,
     contents.includes(BLOCKER)
-      ? `another restore is building it, or was killed less than an hour ago on another host or in another container, or ${BLOCKER} refers to a different data directory`
+      ? `another restore is building it, or was killed less than an hour ago on another host, or ${BLOCKER} refers to a different data directory`
       : staying.length > 0
         ? `--replace renames member with the suffix .before-restore-TIME, and leaves ${listFirstNames(staying)} in place`
         : built === 'inside'
@@ -175,19 +178,36 @@ function spaceRequirementsOf(
   ];
 }
 
-async function checkSpace(requirements: readonly SpaceRequirement[]): Promise<void> {
+/** @param removable the leftovers of killed restores, which the restore removes first */
+async function checkSpace(requirements: readonly SpaceRequirement[], removable: readonly string[]): Promise<void> {
   const byDevice = new Map<number, SpaceRequirement[]>();
   for (const requirement of requirements) {
     const { dev } = await stat(requirement.directory);
     byDevice.set(dev, [...(byDevice.get(dev) ?? []), requirement]);
   }
-  for (const group of byDevice.values()) {
+  for (const [device, group] of byDevice) {
     const directory = group[0]!.directory;
-    const free = await readFreeBytes(directory);
+    const freeNow = await readFreeBytes(directory);
+    if (freeNow === undefined) continue;
+    const free = freeNow + (await readBytesOn(device, removable));
     const needed = group.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (free === undefined || needed <= free) continue;
+    if (needed <= free) continue;
+    const staged = (await listStagedData(directory)).filter(({ path }) => !removable.includes(path));
+    const hidden = staged.map(
+      ({ path, bytes }) =>
+        `. Another restore has ${bytes} bytes in the hidden directory ${path}: wait for it, or remove that directory if it no longer runs`,
+    );
     throw new WardenError('disk-full', `not enough disk space in ${directory}: ${free} bytes are free, ${needed} are needed`, {
-      hint: `${group.map(({ what, bytes }) => `${bytes} for ${what}`).join(', ')}; free up ${needed - free} bytes, or restore to another disk`,
+      hint: `${group.map(({ what, bytes }) => `${bytes} for ${what}`).join(', ')}; free up ${needed - free} bytes, or restore to another disk${hidden.join('')}`,
     });
   }
+}
+
+async function readBytesOn(device: number, directories: readonly string[]): Promise<number> {
+  let bytes = 0;
+  for (const path of directories) {
+    const found = await stat(path).catch(() => undefined);
+    if (found?.dev === device) bytes += await readUsedBytes(path);
+  }
+  return bytes;
 }

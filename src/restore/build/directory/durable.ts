@@ -30,7 +30,7 @@ export async function syncTree(directory: string): Promise<void> {
     for (const entry of await readdir(directory, { withFileTypes: true })) {
       const path = join(directory, entry.name);
       if (entry.isDirectory()) await syncTree(path);
-      else {
+      else if (!entry.isSocket()) {
         const handle = await open(path, 'r');
         try {
           await handle.sync();

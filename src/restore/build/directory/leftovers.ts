@@ -3,11 +3,14 @@
  * directories. Both carry the name of the process that created them. publish.ts describes the pair and its blocker
  * file.
  */
+import type { Stats } from 'node:fs';
 import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { listNames } from '../../../data-dir/set-aside.ts';
 import { removeTree, syncDirectory } from '../../../store/local/directories.ts';
 import { isAbandoned } from '../../../store/temporary-files.ts';
-import { BLOCKER, stagingName, type Directory, type TargetLocation } from './location.ts';
+import { BLOCKER, STAGING, stagingName, type Directory, type TargetLocation } from './location.ts';
+import { probeWriter } from './writer-socket.ts';
 
 /** The content of the file that prevents etcd from starting on an unfinished pair. */
 export interface Blocker {
@@ -25,12 +28,13 @@ export interface Leftovers {
   readonly blocked: boolean;
 }
 
-/** A process on another host or in another container is considered dead once it has not written for this long. */
+/** A process that cannot be probed, as on another host, is considered dead once it has not written for this long. */
 const ABANDONED_AFTER_MS = 3_600_000;
+const STAT_BLOCK_BYTES = 512;
 
 export async function findLeftovers({ data, wal }: TargetLocation): Promise<Leftovers> {
-  const staging = [...(await findAbandonedStaging(data)), ...(wal === undefined ? [] : await findAbandonedStaging(wal))];
-  const blocker = wal === undefined ? undefined : await readBlocker(wal);
+  const staging = [...(await findAbandonedStaging(data, data)), ...(wal === undefined ? [] : await findAbandonedStaging(wal, data))];
+  const blocker = wal === undefined ? undefined : await readBlocker(wal, data);
   if (blocker === undefined) return { staging, data: undefined, blocked: false };
   const { path, dev, ino } = blocker.data;
   const found = await lstat(path, { bigint: true }).catch(() => undefined);
@@ -60,33 +64,59 @@ export async function removeLeftovers({ data, wal }: TargetLocation, leftovers: 
   await syncDirectory(wal.buildDirectory);
 }
 
-async function findAbandonedStaging({ path, buildDirectory }: Directory): Promise<readonly string[]> {
+async function findAbandonedStaging({ path, buildDirectory }: Directory, data: Directory): Promise<readonly string[]> {
   const prefix = stagingName(path, '');
-  const names = await readdir(buildDirectory).catch(() => []); // without permission to list the directory, no restore can have staged there
   const found: string[] = [];
-  for (const name of names.filter((each) => each.startsWith(prefix))) {
+  for (const name of (await listNames(buildDirectory)).filter((each) => each.startsWith(prefix))) {
     const staging = join(buildDirectory, name);
-    if (isAbandoned(name.slice(prefix.length), Date.now() - (await readNewestMtimeMs(staging)), ABANDONED_AFTER_MS) === true)
-      found.push(staging);
+    const mtimeMs = Math.max(0, ...(await statTree(staging)).map((each) => each.mtimeMs));
+    if (await isWriterGone(name.slice(prefix.length), mtimeMs, data)) found.push(staging);
   }
   return found;
 }
 
+/** @param mtimeMs the time of its last write */
+async function isWriterGone(writer: string, mtimeMs: number, data: Directory): Promise<boolean> {
+  const state = await probeWriter(join(data.buildDirectory, stagingName(data.path, writer)));
+  if (state !== 'unknown') return state === 'gone';
+  return isAbandoned(writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true;
+}
+
+export interface StagedData {
+  readonly path: string;
+  /** The space that it takes on the disk. */
+  readonly bytes: number;
+}
+
+/** Lists the staging directories of all restores, whether or not they still run. */
+export async function listStagedData(directory: string): Promise<StagedData[]> {
+  const found: StagedData[] = [];
+  for (const name of (await listNames(directory)).filter((each) => STAGING.test(each))) {
+    const path = join(directory, name);
+    found.push({ path, bytes: await readUsedBytes(path) });
+  }
+  return found;
+}
+
+export async function readUsedBytes(directory: string): Promise<number> {
+  return (await statTree(directory)).reduce((sum, { blocks }) => sum + blocks * STAT_BLOCK_BYTES, 0);
+}
+
 /** @returns undefined unless the process that wrote the blocker is dead. If there is a WAL next to the blocker, the pair is complete. */
-async function readBlocker({ path, existing, contents }: Directory): Promise<Blocker | undefined> {
+async function readBlocker({ path, existing, contents }: Directory, data: Directory): Promise<Blocker | undefined> {
   if (existing === undefined || contents.some((name) => name !== BLOCKER)) return undefined;
   try {
     const file = join(path, BLOCKER);
     const blocker = JSON.parse(await readFile(file, 'utf8')) as Blocker;
     const { mtimeMs } = await stat(file);
-    return isAbandoned(blocker.writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true ? blocker : undefined;
+    return (await isWriterGone(blocker.writer, mtimeMs, data)) ? blocker : undefined;
   } catch {
     return undefined; // no file, or not one of ours: the check then reports that the directory is not empty
   }
 }
 
-async function readNewestMtimeMs(directory: string): Promise<number> {
+async function statTree(directory: string): Promise<Stats[]> {
   const names = await readdir(directory, { recursive: true }).catch(() => []);
   const stats = await Promise.all(['', ...names].map((name) => stat(join(directory, name)).catch(() => undefined)));
-  return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
+  return stats.filter((each) => each !== undefined);
 }

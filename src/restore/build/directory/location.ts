@@ -54,7 +54,7 @@ export const BLOCKER = 'unfinished-restore.wal';
 /** Completes error messages about what another process did in the meantime. */
 export const BUILDING = 'the restore was being built';
 
-const STAGING = /^\..*\.restore-(?=warden-)/;
+export const STAGING = /^\..*\.restore-(?=warden-)/;
 
 /** @param writer `temporaryName()` of the process that builds in the staging directory */
 export function stagingName(path: string, writer: string): string {

@@ -56,7 +56,7 @@ export async function finishStaging(
   { owner, etcdUser }: Pick<BuildRequest, 'owner' | 'etcdUser'>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { location, data, wal, directory } = staging;
+  const { location, data, wal } = staging;
   const dataOwner = await resolveOwner(location.data, owner, etcdUser);
   if (wal !== undefined && location.wal !== undefined) {
     const { from, to } = dataRename(staging);
@@ -70,7 +70,7 @@ export async function finishStaging(
   }
   // The staging directory itself keeps its owner until it is removed.
   await changeOwner(data, dataOwner, location.data.built === 'beside' ? location.data.template?.stats : undefined);
-  await copyLabel(location.data, directory, signal);
+  await copyLabel(location.data, data, signal);
 }
 
 /** With a different SELinux label, etcd could not open the files. A new directory needs no change: it inherits the label of its parent. */

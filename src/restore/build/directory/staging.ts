@@ -10,6 +10,7 @@ import { syncTree, writeNew } from './durable.ts';
 import { stagingName, type TargetLocation } from './location.ts';
 import { encodeSnap, snapFileName } from './snap.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from './wal.ts';
+import { listenAsWriter } from './writer-socket.ts';
 
 export interface Staging {
   readonly location: TargetLocation;
@@ -17,6 +18,7 @@ export interface Staging {
   readonly writer: string;
   /** The staging directory, next to the data directory or inside it. */
   readonly directory: string;
+  readonly closeWriterSocket: () => Promise<void>;
   readonly data: string;
   readonly database: string;
   /** Undefined if the WAL is in the data directory. */
@@ -39,20 +41,28 @@ export async function openStaging(location: TargetLocation): Promise<Staging> {
     await removeTree(directory);
     throw await diskError(error, 'create', directory, 0);
   }
+  const closeWriterSocket = await listenAsWriter(directory);
   crashPoint('restore-staged');
   return {
     location,
     writer,
     directory,
+    closeWriterSocket,
     data,
     database: join(data, 'member', 'snap', 'db'),
     wal: walDirectory === undefined ? undefined : { directory: walDirectory, file: join(walDirectory, STAGED_WAL) },
   };
 }
 
-export async function removeStaging({ directory, wal }: Staging): Promise<void> {
+export async function removeStaging({ directory, data, wal, closeWriterSocket }: Staging): Promise<void> {
+  try {
+    // The socket outlives the data, in case this process is killed meanwhile.
+    await removeTree(data);
+    if (wal !== undefined) await removeTree(wal.directory);
+  } finally {
+    await closeWriterSocket();
+  }
   await removeTree(directory);
-  if (wal !== undefined) await removeTree(wal.directory);
 }
 
 export async function writeLogs({ location, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor): Promise<void> {
