@@ -46,7 +46,7 @@ jobs:
           go-version: stable
           cache-dependency-path: tools/go/*/go.sum
       # Setup takes MinIO, Garage and buildah from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: npm run test:all -- --fail-on-flaky ${{ matrix.part }}
