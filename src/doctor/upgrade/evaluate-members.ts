@@ -5,7 +5,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { listText, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import type { NamedMember } from './membership.ts';
-import { mustUpdateFirst, releaseOf, recommendedRelease } from './releases.ts';
+import { mustUpdateFirst, panicsOnOldWal, releaseOf, recommendedRelease } from './releases.ts';
 import type { UpgradeFacts } from './types.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { compareNames } from '../../util/values.ts';
@@ -52,7 +52,7 @@ export function evaluateReleases({ view, target }: UpgradeFacts): Finding[] {
   }
   const outdated = members.filter(({ minor, version }) => minor < target.minor && mustUpdateFirst(version));
   for (const [minor, group] of Map.groupBy(outdated, (one) => one.minor)) findings.push(updateFirst(minor, group));
-  return [...findings, ...evaluateTarget(target)];
+  return [...findings, ...evaluateTarget(target, oldest)];
 }
 
 /** Returns one finding for each running release that can lose data. */
@@ -98,13 +98,17 @@ function patchOf({ version }: OutdatedMember): number {
 }
 
 /** Reports only bugs that a later patch release fixes, because the others cannot be avoided. */
-function evaluateTarget({ minor, patch }: UpgradeFacts['target']): Finding[] {
+function evaluateTarget({ minor, patch }: UpgradeFacts['target'], oldestMinor: number): Finding[] {
   if (patch === undefined) return [];
   const version = `3.${minor}.${patch}`;
   const avoidable = bugsOf(version).filter(({ ranges }) =>
     ranges.some(([, fixed]) => releaseOf(fixed)?.minor === minor && isAfter(fixed, patch)),
   );
-  const [measured, ...evidence] = avoidable.map((bug) => bugText(bug, version));
+  const bugs = avoidable.map((bug) => bugText(bug, version));
+  const mayHaveOldWal = oldestMinor < minor;
+  if (mayHaveOldWal && panicsOnOldWal({ minor, patch }))
+    bugs.unshift(`etcd ${version} panics at startup if the member has taken no raft snapshot since it ran etcd 3.5 (fixed in 3.7.4)`);
+  const [measured, ...evidence] = bugs;
   if (measured === undefined) return [];
   return [
     { code: 'upgrade-bugs', subject: `etcd ${version}`, measured, evidence, remedy: `choose etcd ${recommendedRelease(minor)} or later` },

@@ -34,6 +34,9 @@ describe('releases', () => {
     ['3.7', ['3.5.20', '3.6.2'], ['upgrade-unfinished', 'minor-skipped', 'upgrade-bugs', 'upgrade-bugs']],
     ['3.6.2', ['3.5.35'], ['upgrade-bugs']],
     ['3.6.11', ['3.5.35'], []],
+    ['3.7.3', ['3.6.16'], ['upgrade-bugs']],
+    ['3.7.4', ['3.6.16'], []],
+    ['3.7.3', ['3.7.1'], []],
   ])('to %s from %j: %j', (target, versions, expected) => {
     expect(codes(evaluateReleases(factsOf(target, versions)))).toEqual(expected);
   });
@@ -45,7 +48,7 @@ describe('releases', () => {
       subject: 'm1 and m2',
       measured: expect.stringMatching(/^etcd 3\.5\.9 .*#20967, fixed in 3\.5\.26/),
       evidence: [expect.stringContaining('#19557')],
-      remedy: 'update all members to etcd 3.5.32 or later before upgrading any of them to etcd 3.6',
+      remedy: 'update all members to etcd 3.5.37 or later before upgrading any of them to etcd 3.6',
     });
     const [guide] = evaluateReleases(factsOf('3.7', ['3.6.10']));
     expect(guide).toMatchObject({
@@ -90,7 +93,7 @@ describe('stored member lists', () => {
     ]);
     expect(evaluateStoredMembership(factsOf('3.6', ['3.5.20', '3.5.20', '3.5.20'], { stored }))).toMatchObject([
       { code: 'member-returns', measured: 'm1 (abc) is not a member, but is still listed in the database of m1 and m3' },
-      { code: 'member-demoted', remedy: expect.stringMatching(/^update all members to etcd 3\.5\.32 or later/) },
+      { code: 'member-demoted', remedy: expect.stringMatching(/^update all members to etcd 3\.5\.37 or later/) },
     ]);
   });
 
@@ -165,7 +168,7 @@ describe('steps', () => {
     expect(stepsTo('3.6', ['3.5.35', '3.5.26', '3.5.35'])).toEqual([
       'take a backup @ undefined',
       ...['m2 (10.0.0.2)', 'm3 (10.0.0.3)', 'm1 (10.0.0.1)'].map(
-        (where) => `install etcd 3.6.11 or later, restart it, and continue only when all members respond @ ${where}`,
+        (where) => `install etcd 3.6.18 or later, restart it, and continue only when all members respond @ ${where}`,
       ),
     ]);
   });
@@ -174,7 +177,7 @@ describe('steps', () => {
     const steps = stepsTo('3.6.14', ['3.5.35', '3.5.20', '3.6.14']);
     expect(steps.map((step) => /3\.\d\.\d+.*@ m\d/.exec(step)?.[0].replace(/,.*@/, ' @') ?? step)).toEqual([
       'take a backup @ undefined',
-      '3.5.32 or later @ m2',
+      '3.5.37 or later @ m2',
       'check the next stage @ undefined',
       '3.6.14 @ m2',
       '3.6.14 @ m1',

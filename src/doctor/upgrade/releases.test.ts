@@ -43,5 +43,5 @@ test('a downgrade is refused, even of a single member', () => {
 test('the next minor version requires at least 3.5.26 or 3.6.11', () => {
   const versions = ['3.4.0', '3.5.25', '3.5.26', '3.6.10', '3.6.11', '3.7.0', 'unknown'];
   expect(versions.filter(mustUpdateFirst)).toEqual(['3.5.25', '3.6.10']);
-  expect([4, 5, 6, 7].map(recommendedRelease)).toEqual(['3.4.38', '3.5.32', '3.6.11', '3.7.0']);
+  expect([4, 5, 6, 7].map(recommendedRelease)).toEqual(['3.4.38', '3.5.37', '3.6.18', '3.7.5']);
 });

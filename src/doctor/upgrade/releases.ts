@@ -17,8 +17,11 @@ const OLDEST_TARGET = 4;
  * member list (etcd #20995), and etcd's upgrade guide for 3.7 requires 3.6.11.
  */
 const MIN_PATCH_FOR_UPGRADE: Readonly<Record<number, number>> = { 5: 26, 6: 11 };
-/** Since 3.5.32, `etcdutl check v2store` finds all v2 data. */
-const MIN_RECOMMENDED_PATCH: Readonly<Record<number, number>> = { 5: 32 };
+/**
+ * These releases sync the directory after a defragmentation. They include two earlier fixes: since 3.5.32,
+ * `etcdutl check v2store` finds all v2 data, and since 3.7.4, etcd skips the v2 entries of 3.5 in its WAL.
+ */
+const MIN_RECOMMENDED_PATCH: Readonly<Record<number, number>> = { 5: 37, 6: 18, 7: 5 };
 
 /**
  * Accepts `3.6`, `v3.6`, `3.6.x`, `3.6.4` and `3.8.0-rc.1`.
@@ -65,6 +68,11 @@ export function releaseOf(version: string): { readonly minor: number; readonly p
 export function mustUpdateFirst(version: string): boolean {
   const release = releaseOf(version);
   return release !== undefined && release.patch < (MIN_PATCH_FOR_UPGRADE[release.minor] ?? 0);
+}
+
+/** etcd 3.5 logs each start as a v2 entry, which later releases replay until the next raft snapshot. */
+export function panicsOnOldWal({ minor, patch }: Target): boolean {
+  return minor === 7 && patch !== undefined && patch < 4;
 }
 
 /** Returns the first patch release of a minor version that has no known bugs and can be upgraded further. */

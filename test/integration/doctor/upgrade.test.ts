@@ -18,7 +18,7 @@ import { lastRunOf } from '../../../src/etcd/log/last-run.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
-import { run } from '../../support/processes.ts';
+import { run, until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -69,7 +69,7 @@ test('a member that an old restore left in the database is detected before it re
   expect(codes).toContain('member-returns');
   const found = report.findings.find(({ code }) => code === 'member-returns');
   expect(found?.measured).toMatch(/^m1 \([0-9a-f]+\) is not a member, but is still listed in the database of m1$/);
-  expect(found?.remedy).toContain('etcd 3.5.32 or later');
+  expect(found?.remedy).toContain('etcd 3.5.37 or later');
   expect(events.find(({ step }) => step === 'announce')?.message).toMatch(/^reading up to .* from m1, for the member list/);
   expect(report.gaps).toEqual([]);
 
@@ -135,6 +135,27 @@ test('a partial upgrade from 3.4 to 3.5 must be finished before 3.6, and setting
   expect(locations.at(-1)).toContain(leader.name);
   await expect(runCheck(cluster, '3.4')).rejects.toMatchObject({ code: 'usage', message: expect.stringContaining('downgrade') });
   await cluster.stop();
+});
+
+test('after a quiet upgrade from 3.5 to 3.6, a release of 3.7 is advised against exactly if it would panic', async () => {
+  const quietDir = join(directory, 'quiet');
+  const first = await start({ minor: '3.5', dataDir: quietDir });
+  await first.etcdctl(['put', 'k', 'v']);
+  await first.stop();
+  const second = await start({ minor: '3.6', dataDir: quietDir });
+  await until(
+    async () => (await second.etcdctl(['endpoint', 'status', '-w', 'json'])).includes('"storageVersion":"3.6.0"'),
+    'etcd has not migrated its data',
+  );
+  const [installed] = /3\.7\.\d+/.exec(await run(program('etcd', '3.7'), ['--version']))!;
+  const { codes } = await runCheck(second, installed);
+  const { report } = await runCheck(second, '3.7');
+  expect(report.steps.at(-1)?.title).toContain('3.7.5 or later');
+  await second.stop();
+
+  const third = await startPlainEtcd('3.7', quietDir).catch(asError);
+  if (!(third instanceof Error)) await third.stop();
+  expect(third instanceof Error ? third.message : 'started').toMatch(codes.includes('upgrade-bugs') ? /MustUnmarshal/ : /^started$/);
 });
 
 test('each etcd release rejects the settings that it no longer has', async () => {

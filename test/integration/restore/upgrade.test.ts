@@ -56,7 +56,7 @@ describe.each<[string, Builder, number]>([
     for (const minor of ['3.5', '3.6', '3.7'] as const) {
       await cluster.upgrade(minor);
       // etcd 3.6 refuses to replay the entries that 3.4 logs for each /health probe. Every cluster, restored or not,
-      // needs a Raft snapshot in between.
+      // needs a Raft snapshot in between. Before 3.7.4, so do the entries of 3.5: doctor/upgrade.test.ts upgrades without one.
       for (let index = 0; index < 15; index++) await cluster.etcdctl(['put', 'turn', `${minor}-${index}`]);
       for (const index of named.keys()) expect(await listMembers(cluster, index), `${minor}, member ${index}`).toEqual(expected);
       // The data at the restored revision is unchanged.
