@@ -49,7 +49,8 @@ export const definition = defineCommand({
 async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
-  const notes = sparseRetentionNotesOf(loaded.config, context.now());
+  const { emergencyKeepNotesOf } = await import('../../../config/emergency-keep.ts');
+  const notes = [...sparseRetentionNotesOf(loaded.config, context.now()), ...emergencyKeepNotesOf(loaded)];
   const { file, ...config } = loaded.config;
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
   const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'all in the stores' : 'all others in the stores'];
