@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { Agent, IncomingMessage, request as httpRequest } from 'node:http';
 import type { Socket } from 'node:net';
 import { asError, WardenError } from '../errors.ts';
+import { findFamilyMismatch } from '../util/net/address-family.ts';
 import { networkEnvironment } from '../util/net/environment.ts';
 import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, expireSystemCas, trustSystemCas } from '../util/net/ca-certificates.ts';
@@ -42,7 +43,7 @@ export async function post(message: OutgoingRequest, signal: AbortSignal): Promi
       reply = await requestOnce(at, message, limited);
     } catch (error) {
       signal.throwIfAborted();
-      throw explainFailure(first, error, limited);
+      throw await explainFailure(first, error, limited);
     }
     if (reply.status < 300 || reply.status > 399) return reply;
     const { location } = reply.headers;
@@ -74,7 +75,7 @@ export async function testConnection(address: string, signal: AbortSignal): Prom
     else if (socket.connecting) await once(socket, 'connect', { signal: limited });
   } catch (error) {
     signal.throwIfAborted();
-    throw explainFailure(url, error, limited);
+    throw await explainFailure(url, error, limited);
   } finally {
     outgoing.destroy();
     agent.destroy();
@@ -96,14 +97,17 @@ function parseRetryAfter(value = ''): number | undefined {
 }
 
 /** After a rejected certificate, it also lets the next attempt use the current CAs. */
-function explainFailure(url: URL, error: unknown, limited: AbortSignal): WardenError {
+async function explainFailure(url: URL, error: unknown, limited: AbortSignal): Promise<WardenError> {
   const { host } = url;
   const proxy = URL.parse(proxyUrlFor(url, networkEnvironment()) ?? '')?.origin;
   const route = proxy === undefined ? '' : ` through the proxy ${proxy}`;
   if (isTimeUp(limited)) return new TransientFailure('timeout', `${host} did not respond${route} within ${TIMEOUT_MS / 1000} s`);
   const code = (error as NodeJS.ErrnoException).code ?? asError(error).name;
   const fault = certificateFaultOf(code, 'the environment variable NODE_EXTRA_CA_CERTS, or add it to the CAs of this host');
-  if (fault === undefined) return new TransientFailure('failed', `${host} is unreachable${route}: ${code}`);
+  if (fault === undefined) {
+    const mismatch = await findFamilyMismatch(asError(error).message, limited);
+    return new TransientFailure('failed', `${host} is unreachable${route}: ${mismatch ?? code}`);
+  }
   expireSystemCas();
   return new WardenError('failed', `TLS connection to ${host} failed: ${fault.reason} (${code})`, { hint: fault.hint });
 }
