@@ -4,7 +4,7 @@ import type { JobContext } from '../context.ts';
 import { asError, errorDetails, explained } from '../errors.ts';
 import { type StoreTestResult, testStores } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
-import type { Store } from '../store/types.ts';
+import type { Store, StoreNote } from '../store/types.ts';
 import { formatBytes } from '../util/units.ts';
 
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */
@@ -22,27 +22,33 @@ async function withSizeLimit(
   const { signal, progress } = context;
   if (!result.done.includes('write')) return result;
   progress({ step: 'try', message: `testing the store ${store.name}: size`, subject: store.name });
-  const partRejection = await probeSize(store, { signal });
+  const { rejection: partRejection, stall } = await probeSize(store, { signal });
+  if (stall !== undefined) return { ...result, remarks: [...result.remarks, stall] };
   if (partRejection === undefined) return result;
 
   const backupBytes = await readBackupBytes(store, stores, context);
-  const backupRejection = backupBytes === undefined ? undefined : await probeSize(store, { signal, backupBytes });
+  const backupProbe = backupBytes === undefined ? undefined : await probeSize(store, { signal, backupBytes });
   // This stops backups, so it replaces an error about a refused deletion.
-  if (backupRejection !== undefined) return { ...result, error: errorDetails(backupRejection) };
+  if (backupProbe?.rejection !== undefined) return { ...result, error: errorDetails(backupProbe.rejection) };
 
   const evidence = backupBytes === undefined ? 'no stored backup shows their size' : `the newest has ${formatBytes(backupBytes)}, and fits`;
   const message = `large backups will fail (${evidence}): ${explained(partRejection)}`;
   return { ...result, remarks: [...result.remarks, { code: 'request-size-limited', message }] };
 }
 
-/** @returns the error, if the request is too large */
-async function probeSize(store: RemoteStore, options: RequestSizeOptions): Promise<Error | undefined> {
+interface SizeProbe {
+  /** Set if the request is too large. */
+  readonly rejection?: Error;
+  /** Set if it got no response. */
+  readonly stall?: StoreNote | undefined;
+}
+
+async function probeSize(store: RemoteStore, options: RequestSizeOptions): Promise<SizeProbe> {
   try {
-    await store.checkRequestSize?.(options);
-    return undefined;
+    return { stall: await store.checkRequestSize?.(options) };
   } catch (error) {
     options.signal.throwIfAborted();
-    return asError(error);
+    return { rejection: asError(error) };
   }
 }
 

@@ -3,14 +3,17 @@ import type { UnexpandedValue } from '../config/load/unexpanded.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { backoffMs } from '../util/backoff.ts';
+import { findFamilyMismatch } from '../util/net/address-family.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { CredentialsFailure } from './credentials-failure.ts';
-import { faultError, retriesFor, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
+import { faultError, retriesFor, TOO_MANY_REQUESTS, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Route } from './http-agent.ts';
 import { readBudget } from './read/budget.ts';
 import { ReadLimiter, type ReadSlot } from './read/limiter.ts';
+import { RequestQuota } from './read/request-quota.ts';
 import type { Tuning } from './tuning.ts';
 import { withUnexpandedCause } from './unexpanded-cause.ts';
+import type { UploadWatch } from './upload-watch.ts';
 import { wait } from '../util/waiting.ts';
 
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
@@ -29,6 +32,8 @@ export interface CallSettings {
   readonly isListed?: ((signal: AbortSignal) => Promise<boolean>) | undefined;
   /** Each attempt of a read waits for this slot. The caller releases it when it has the body. */
   readonly slot?: ReadSlot | undefined;
+  /** Set if the request uploads data. All parts of an object share one watch. */
+  readonly watch?: UploadWatch;
 }
 
 export class CallFault extends Error {
@@ -66,8 +71,9 @@ interface Service<Settings> {
 
 export interface Calls<Settings extends CallSettings = CallSettings> extends Target {
   readonly reads: ReadLimiter;
+  readonly quota: RequestQuota;
   /**
-   * Retries the attempt after transient failures, at most `retries` times.
+   * Retries the attempt after transient failures, at most `retries` times unless our own load may have caused them.
    * @param what describes the call in errors and in the log
    * @param attempt receives a signal that aborts at its deadline
    */
@@ -83,16 +89,17 @@ export interface Calls<Settings extends CallSettings = CallSettings> extends Tar
 
 export function createCalls<Settings extends CallSettings>(target: Target, service: Service<Settings>): Calls<Settings> {
   const { requestTimeoutMs, retries, location, logger, tuning, unexpanded } = target;
+  const quota = new RequestQuota(location, logger);
   let retryReason: string | undefined;
 
   async function call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T> {
-    const { signal, slot, deadlineMs = requestTimeoutMs, expects = [] } = settings;
+    const { signal, slot, watch, deadlineMs = requestTimeoutMs, expects = [] } = settings;
     const correct = service.corrector();
     for (let failures = 0; ;) {
       if (slot !== undefined) await slot.acquire(signal);
       try {
         // Some parts of the SDKs ignore the signal, for example the loading of credentials.
-        const result = await raceTimeout(deadlineMs, signal, attempt);
+        const result = await (watch?.run(what, deadlineMs, signal, attempt) ?? raceTimeout(deadlineMs, signal, attempt));
         retryReason = undefined;
         return result;
       } catch (error) {
@@ -106,7 +113,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
           await pause(failures, error.diagnosis, signal);
           continue;
         }
-        const diagnosis = await service.diagnose(error, settings);
+        const diagnosis = await diagnose(error, settings);
         if (diagnosis !== undefined) {
           const { fault } = diagnosis;
           if (expects.includes(fault)) throw new CallFault(diagnosis, error);
@@ -116,7 +123,9 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
           if (!(await correct(diagnosis))) {
             const isExcused = slot?.fail(diagnosis) ?? false;
             if (!isExcused) failures++;
-            if (!isExcused && failures > retriesFor(diagnosis, retries)) throw errorOf(diagnosis, what, failures, error);
+            quota.recordFailure(diagnosis);
+            const mayRetry = isExcused || failures <= retriesFor(diagnosis, retries) || quota.isWorthWaiting(diagnosis);
+            if (!mayRetry) throw errorOf(diagnosis, what, failures, error);
             retryReason = diagnosis.proxy === undefined ? diagnosis.message || diagnosis.code : `proxy: ${diagnosis.message}`;
             await pause(failures, diagnosis, signal);
           }
@@ -130,8 +139,18 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     }
   }
 
-  async function pause(failures: number, { retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
-    const fullMs = backoffMs(Math.max(1, failures), { firstMs: tuning.initialBackoffMs, maxMs: tuning.maxBackoffMs });
+  async function diagnose(error: unknown, settings: Settings): Promise<Diagnosis | undefined> {
+    const diagnosis = await service.diagnose(error, settings);
+    if (diagnosis?.code !== 'ENOTFOUND') return diagnosis;
+    const mismatch = await findFamilyMismatch(diagnosis.message, settings.signal);
+    return mismatch === undefined ? diagnosis : { ...diagnosis, message: mismatch, isOtherFamily: true };
+  }
+
+  async function pause(failures: number, { status, retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
+    // The download of another host may have used up a quota per minute. With double steps, the default retries outlast that.
+    const isWaitUnknown = status === TOO_MANY_REQUESTS && retryAfterMs === 0;
+    const step = isWaitUnknown ? 2 * failures : failures;
+    const fullMs = backoffMs(Math.max(1, step), { firstMs: tuning.initialBackoffMs, maxMs: tuning.maxBackoffMs });
     // Add jitter, so that many daemons do not retry at the same time after an outage.
     await wait(retryAfterMs + fullMs * (0.5 + Math.random() / 2), signal);
   }
@@ -144,6 +163,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   return {
     ...target,
     reads: new ReadLimiter(readBudget().requests),
+    quota,
     call,
     backOff: pause,
     retryReason: () => retryReason,

@@ -50,6 +50,8 @@ export interface Diagnosis {
   readonly region?: string | undefined;
   /** S3: the request writes an object, or a part of one. */
   readonly isUpload?: boolean;
+  /** The name of the store or its proxy exists, but not in an address family of this host. */
+  readonly isOtherFamily?: boolean;
   /** Set if a proxy responded instead of the store. The fault is then `transient` or `proxy`. */
   readonly proxy?: ProxyDetails | undefined;
 }
@@ -84,6 +86,13 @@ const RATE_LIMIT = /\b(?:rate|bandwidth|egress|requests|per (?:second|minute|day
 export function isFullResponse({ code, status, message }: ErrorResponse): boolean {
   if (status === undefined || status === 429 || RATE_LIMIT.test(message)) return false;
   return status === 507 || FULL_CODES.test(code) || FULL_MESSAGES.test(message);
+}
+
+export const TOO_MANY_REQUESTS = 429;
+
+/** 503 is the status of `SlowDown` and `ServerBusy`, and of nginx's rate limit. */
+export function isThrottling(status: number | undefined): boolean {
+  return status === TOO_MANY_REQUESTS || status === 503;
 }
 
 export function isNetworkFault(code: string): boolean {
@@ -167,6 +176,9 @@ const ERROR_CODES: Partial<Record<Fault, ErrorCode>> = {
   frozen: 'object-frozen',
 };
 
+const OTHER_FAMILY_HINT =
+  'use an endpoint or a proxy that has both IPv4 and IPv6. For Amazon S3, set AWS_USE_DUALSTACK_ENDPOINT=true, and no endpoint';
+
 export function responseText({ code, status, message }: ErrorResponse): string {
   return `${code}${status === undefined ? '' : ` (${status})`}${message === '' || message === code ? '' : `: ${message}`}`;
 }
@@ -193,7 +205,7 @@ export function faultError(
   const specific = (route && proxyFaultText(diagnosis, route, attempts)) ?? describeFault(diagnosis, response);
   const general = generalFaultText(fault, code, response, attempts);
   return new WardenError(errorCodeOf(diagnosis), `${what} ${specific.sentence ?? general.sentence}`, {
-    hint: specific.hint ?? general.hint,
+    hint: diagnosis.isOtherFamily === true ? OTHER_FAMILY_HINT : (specific.hint ?? general.hint),
     cause,
   });
 }
@@ -206,7 +218,11 @@ function errorCodeOf({ fault, code, status, proxy }: Diagnosis): ErrorCode {
 }
 
 function generalFaultText(fault: Fault, code: string, response: string, attempts: number): FaultText {
-  if (fault === 'transient' && attempts > 1) return { sentence: `failed ${attempts} times, last with ${response}` };
+  if (fault === 'transient')
+    return {
+      sentence: attempts > 1 ? `failed ${attempts} times, last with ${response}` : `failed: ${response}`,
+      hint: code === 'ENETUNREACH' ? `this host has no route to the store. If it lacks IPv4 or IPv6, ${OTHER_FAMILY_HINT}` : undefined,
+    };
   if (fault === 'denied') return { sentence: `was denied: ${response}` };
   if (fault === 'clock')
     return {

@@ -14,3 +14,15 @@ export const silentLogger: Logger = {
   error: () => {},
   child: () => silentLogger,
 };
+
+/** Returns the logger of a command without a log. It passes on only the warnings that explain a long wait, which have `waiting: true`. */
+export function waitLogger(print: (message: string) => void): Logger {
+  const logger: Logger = {
+    ...silentLogger,
+    warn(fields, message) {
+      if (fields['waiting'] === true) print(message);
+    },
+    child: () => logger,
+  };
+  return logger;
+}

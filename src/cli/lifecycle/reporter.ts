@@ -2,7 +2,7 @@
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { FlagsFor } from '../../doctor/advice/commands.ts';
 import { asError } from '../../errors.ts';
-import { type Logger, silentLogger } from '../../telemetry/logger.ts';
+import { type Logger, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { describeFailure, printFailure } from '../output/failure.ts';
 import { jsonText } from '../output/json.ts';
@@ -35,10 +35,11 @@ export class Reporter {
   private constructor(request: CommandRequest, config: CommandConfig, logger: Logger, suggestions: Suggestions) {
     this.#request = request;
     this.#config = config;
-    this.logger = logger;
+    const hasLog = logger !== silentLogger;
+    this.logger = hasLog ? logger : waitLogger((message) => printNote(this.commandOutput(), message, 'warning'));
     this.suggestions = suggestions;
     // A log already reports the progress, and its lines would break the live line.
-    const quiet = request.options['quiet'] === true || logger !== silentLogger;
+    const quiet = request.options['quiet'] === true || hasLog;
     this.progress = progressLine(request.output, { quiet });
   }
 

@@ -56,7 +56,7 @@ function limitOptions(type: ObjectStoreType) {
       default: '1m',
       min: '10ms',
       max: '1d',
-      doc: 'Cancel a request that makes no progress for this long.',
+      doc: 'Cancel a request that makes no progress for this long. An upload without a response gets a warning, and one early retry per object. Its other attempts have 32 s more per MiB, and its completion has three times this long.',
       flag: `${type}-request-timeout`,
     },
     {

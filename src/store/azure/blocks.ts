@@ -4,9 +4,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
+import type { CallSettings } from '../calls.ts';
 import { uploadInParts } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
-import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
+import type { GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
+import { UploadWatch } from '../upload-watch.ts';
 import type { Container } from './container.ts';
 import { refuseExisting } from './head.ts';
 import { createBlob, md5Of, putBlob, creationOptionsOf } from './put.ts';
@@ -22,11 +24,12 @@ export async function uploadFile(container: Container, key: string, source: Grow
     putWhole: (body) => putBlob(container, key, body, !alwaysReadable, { signal }),
     async putParts(sendAll, spool) {
       const idOf = blockIds();
+      const watch = new UploadWatch(container);
       const blocks: string[] = [];
       await sendAll(async (number, bytes, inner) => {
         const id = idOf(number);
         blocks[number - 1] = id;
-        await sendBlock(container, key, id, bytes, `block ${number} of ${key}`, inner);
+        await sendBlock(container, key, id, bytes, `block ${number} of ${key}`, { signal: inner, watch });
       });
       const sent = { key, size: spool.length, crc32: spool.crc32 };
       const creation = creationOptionsOf(container, sent, !alwaysReadable);
@@ -45,10 +48,10 @@ export async function uploadFile(container: Container, key: string, source: Grow
 }
 
 /** Sends a block with the checksum of other data. */
-export async function checkBlockSize(container: Container, options: RequestSizeOptions): Promise<void> {
+export async function checkBlockSize(container: Container, options: RequestSizeOptions): Promise<StoreNote | undefined> {
   const name = container.nameOf(PROBE_KEY);
   const transactionalContentMD5 = md5Of(Buffer.alloc(0));
-  await probeRequestSize(
+  return probeRequestSize(
     container,
     (what, body, settings) =>
       container.call(
@@ -67,12 +70,19 @@ function blockIds(): (index: number) => string {
   return (index) => Buffer.from(`${writer}-${String(index).padStart(6, '0')}`).toString('base64');
 }
 
-async function sendBlock(container: Container, key: string, id: string, bytes: Buffer, what: string, signal: AbortSignal): Promise<void> {
+async function sendBlock(
+  container: Container,
+  key: string,
+  id: string,
+  bytes: Buffer,
+  what: string,
+  settings: CallSettings,
+): Promise<void> {
   const name = container.nameOf(key);
   const transactionalContentMD5 = md5Of(bytes);
   await container.call(
     what,
     (client, abortSignal) => client.getBlockBlobClient(name).stageBlock(id, bytes, bytes.length, { abortSignal, transactionalContentMD5 }),
-    { signal, deadlineMs: container.deadlineFor(bytes.length) },
+    { ...settings, deadlineMs: container.deadlineFor(bytes.length) },
   );
 }

@@ -4,6 +4,7 @@ import type { CallSettings } from '../calls.ts';
 import { createObject, type Creation } from '../create.ts';
 import { crcHex } from '../spool-reader.ts';
 import type { CallOptions, StoredObject } from '../types.ts';
+import { UploadWatch } from '../upload-watch.ts';
 import type { Attempt } from './calls.ts';
 import type { Container } from './container.ts';
 import { headBlob, metadataOf, type SentBlob } from './head.ts';
@@ -24,7 +25,7 @@ export async function putBlob(
     `PUT of ${key}`,
     sent,
     (client, abortSignal) => client.getBlockBlobClient(name).upload(body, body.length, { ...creation, abortSignal }),
-    { signal: options.signal, deadlineMs: container.deadlineFor(body.length) },
+    { signal: options.signal, deadlineMs: container.deadlineFor(body.length), watch: new UploadWatch(container) },
   );
 }
 

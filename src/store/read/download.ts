@@ -93,7 +93,7 @@ export class Download {
     const isListed = version === undefined ? (inner: AbortSignal) => source.isListed(key, inner) : undefined;
     try {
       return await source.request(
-        { key, version, range, ifMatch: etag },
+        { key, version, range, ifMatch: isStrongEtag(etag) ? etag : undefined },
         { signal, slot, isListed, expects: ['missing', 'range', 'changed'] },
       );
     } catch (error) {
@@ -132,6 +132,11 @@ export class Download {
   #misbehaves(how: string): WardenError {
     return new WardenError('store-misbehaves', `${this.#source.location}: ${how}`);
   }
+}
+
+/** A weak ETag never satisfies If-Match (RFC 9110, 13.1.1). It can only be compared with that of the response. */
+export function isStrongEtag(etag: string | undefined): boolean {
+  return etag !== undefined && etag !== '' && !etag.startsWith('W/');
 }
 
 /** A proxy may mark an ETag as weak, or quote it, in some responses only. */

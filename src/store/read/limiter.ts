@@ -3,7 +3,7 @@
  * and halves when the store or the link is congested. The timeout of a request starts only when it has a slot.
  */
 import { orAbort } from '../../util/waiting.ts';
-import type { Diagnosis } from '../faults.ts';
+import { isThrottling, type Diagnosis } from '../faults.ts';
 
 const INITIAL_LIMIT = 8;
 /**
@@ -15,8 +15,6 @@ const QUEUED_READ = { factor: 4, extraMs: 100, maxMs: 2_000 };
 const MIN_READS_PER_RAISE = 16;
 /** This is enough to halve the highest limit down to one. */
 const MAX_EXCUSED_FAILURES = 8;
-/** Too Many Requests, and the status of `SlowDown` and `ServerBusy`. */
-const THROTTLING_STATUS: ReadonlySet<number | undefined> = new Set([429, 503]);
 
 export class ReadLimiter {
   readonly #maxLimit: number;
@@ -144,7 +142,7 @@ export class ReadSlot {
     const limiter = this.#limiter;
     const start = this.#held;
     if (start === undefined) return false;
-    const isStoreUp = THROTTLING_STATUS.has(status) || limiter.receivedBytes > this.#receivedAtLastFailure;
+    const isStoreUp = isThrottling(status) || limiter.receivedBytes > this.#receivedAtLastFailure;
     this.#receivedAtLastFailure = limiter.receivedBytes;
     const concurrency = Math.max(start.active, limiter.active);
     // Some proxies deny the connections beyond their limit, with an error that looks permanent.

@@ -89,6 +89,67 @@ describe('a large object', () => {
   });
 });
 
+describe('a broken download with a weak ETag', () => {
+  const resumingWith = (etag: string): ObjectSource =>
+    sourceWith((request) => {
+      if (request.ifMatch !== undefined) return reject('PreconditionFailed', 412);
+      if (request.range !== undefined) return serve(request, { etag });
+      return serve(request, { etag: 'W/"1"', body: new PassThrough().end(CONTENT.subarray(0, MIB)) });
+    }, 1);
+
+  test('resumes without If-Match', async () => {
+    expect(await streamsContent(resumingWith('W/"1"'))).toBe(true);
+  });
+
+  test('still notices that the object was replaced', async () => {
+    await expect(streamsContent(resumingWith('W/"2"'))).rejects.toMatchObject({ code: 'verification-failed' });
+  });
+});
+
+describe.each([429, 503])('a gateway that responds with %i beyond a quota of requests', (status) => {
+  /** Each rejection takes a second. */
+  function gatewayOf(allowed: number, renewedAfterSeconds: number) {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const counts = { served: 0, seconds: 0 };
+    const source = sourceWith((request) => {
+      if (counts.served >= allowed && counts.seconds < renewedAfterSeconds) {
+        counts.seconds += 1;
+        vi.advanceTimersByTime(1_000);
+        return reject('SlowDown', status);
+      }
+      counts.served += 1;
+      return serve(request);
+    });
+    return { source, counts };
+  }
+
+  test('is waited for, and then serves the rest and each later object in one request', async () => {
+    const { source, counts } = gatewayOf(30, 115);
+    expect(await streamsContent(source)).toBe(true);
+    expect(counts.served).toBe(31);
+    expect(await streamsContent(source)).toBe(true);
+    expect(counts.served).toBe(32);
+  });
+
+  test('is also waited for by the request after the download', async () => {
+    const { source, counts } = gatewayOf(1_000, 115);
+    await streamsContent(source);
+    counts.served = 1_000;
+    expect(await getObject(source, 'key', SMALL)).toHaveLength(10);
+  });
+
+  test('is given up after two minutes', async () => {
+    const { source } = gatewayOf(30, 200);
+    await expect(streamsContent(source)).rejects.toMatchObject({ code: 'store-unavailable' });
+    expect(source.reads.active).toBe(0);
+  });
+
+  test('gets no additional retries if no range was read', async () => {
+    await expect(streamsContent(gatewayOf(0, 1).source)).rejects.toMatchObject({ code: 'store-unavailable' });
+  });
+});
+
 describe('concurrent reads', () => {
   test.each([1, 3, 20])('slow down for a store that allows %i at once, without using a retry', async (allowed) => {
     let active = 0;

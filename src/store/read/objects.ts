@@ -1,7 +1,7 @@
 /** Implements `get` and `stream` for S3, Google and Azure. */
 import { asError } from '../../errors.ts';
 import type { GetOptions, Range, StoreReadOptions } from '../types.ts';
-import { Download } from './download.ts';
+import { Download, isStrongEtag } from './download.ts';
 import { ReadSlot } from './limiter.ts';
 import { readAhead } from './read-ahead.ts';
 import type { ObjectSource } from './source.ts';
@@ -19,28 +19,36 @@ export async function getObject(source: ObjectSource, key: string, options: GetO
 /**
  * Starts with one plain GET, which shows the size and the ETag, and reads the rest of a large object in concurrent
  * ranges. That GET stays open until the first range has arrived, and continues if the store does not serve ranges.
+ * If the store throttles them, one more GET reads the rest.
  */
 export async function* streamObject(source: ObjectSource, key: string, options: StoreReadOptions): AsyncGenerator<Buffer, void> {
   const { signal, range, version } = options;
+  const { quota } = source;
   const download = new Download(source, key, { signal, range, version });
   const plain = streamPlain(source, download);
   try {
     const ranges = yield* readUntilRangesPay(plain, download, source.tuning.rangeBytes);
     if (ranges.length === 0) return;
-    const readRange = (each: Range, reading: AbortSignal): Promise<Buffer[]> =>
-      new Download(source, key, { signal: reading, range: each, version }, download.etag).collect();
-    let isPlainOpen = true;
+    const downloadOf = (part: Range, reading: AbortSignal): Download =>
+      new Download(source, key, { signal: reading, range: part, version }, download.etag);
+    const readRange = (part: Range, reading: AbortSignal): Promise<Buffer[]> => {
+      quota.recordRange();
+      return downloadOf(part, reading).collect();
+    };
+    const untilThrottled = AbortSignal.any([signal, quota.exhausted]);
+    let delivered = 0;
     try {
-      for await (const blocks of readAhead(ranges, readRange, { signal, bytesOf: ({ length }) => length })) {
-        if (isPlainOpen) await plain.return();
-        isPlainOpen = false;
+      for await (const blocks of readAhead(ranges, readRange, { signal: untilThrottled, bytesOf: ({ length }) => length })) {
+        if (delivered === 0) await plain.return();
+        delivered += 1;
         yield* blocks;
       }
     } catch (error) {
       signal.throwIfAborted();
-      if (!isPlainOpen) throw error;
+      const isPlainOpen = delivered === 0;
+      if (!isPlainOpen && !quota.exhausted.aborted) throw error;
       source.logger.debug({ key, error: asError(error) }, 'cannot read ranges; continuing over one connection');
-      yield* plain;
+      yield* isPlainOpen ? plain : streamPlain(source, downloadOf(joinedRangeOf(ranges.slice(delivered)), signal));
     }
   } finally {
     await plain.return();
@@ -73,7 +81,7 @@ async function* readUntilRangesPay(
     yield next.value;
     const { at, end = at, etag } = download;
     // Only a strong ETag can tie several requests to one version of the object.
-    const hasStrongEtag = etag !== undefined && etag !== '' && !etag.startsWith('W/');
+    const hasStrongEtag = isStrongEtag(etag);
     const isLarge = end - at >= MIN_RANGES * rangeBytes;
     if (hasStrongEtag && isLarge && rate >= MIN_RATE_FOR_RANGES) return rangesOf(at, end, rangeBytes);
   }
@@ -84,4 +92,8 @@ function rangesOf(start: number, end: number, rangeBytes: number): Range[] {
   const ranges: Range[] = [];
   for (let offset = start; offset < end; offset += rangeBytes) ranges.push({ offset, length: Math.min(rangeBytes, end - offset) });
   return ranges;
+}
+
+function joinedRangeOf(adjacent: readonly Range[]): Range {
+  return { offset: adjacent[0]?.offset ?? 0, length: adjacent.reduce((sum, { length }) => sum + length, 0) };
 }

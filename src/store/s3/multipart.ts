@@ -3,9 +3,11 @@ import { createHash } from 'node:crypto';
 import { CreateMultipartUploadCommand, UploadPartCommand, type CompletedPart } from '@aws-sdk/client-s3';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
+import type { CallSettings } from '../calls.ts';
 import { uploadInParts } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
-import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
+import type { GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
+import { UploadWatch } from '../upload-watch.ts';
 import type { Bucket } from './bucket.ts';
 import { completeUpload, type Upload } from './complete.ts';
 import { compositeOf, refuseExisting } from './head.ts';
@@ -22,9 +24,10 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
       const upload = await create(bucket, key, !alwaysReadable, signal);
       crashPoint('after-create');
       try {
+        const watch = new UploadWatch(bucket);
         let hasReceipt = true;
         await sendAll(async (number, bytes, inner) => {
-          const result = await sendPart(bucket, upload, number, bytes, inner);
+          const result = await sendPart(bucket, upload, number, bytes, { signal: inner, watch });
           upload.parts[number - 1] = result.part;
           hasReceipt &&= result.hasReceipt;
         });
@@ -45,10 +48,10 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
 }
 
 /** Sends a part of an upload that does not exist. Its checksum is wrong too, in case the server ignores the upload ID. */
-export async function checkPartSize(bucket: Bucket, options: RequestSizeOptions): Promise<void> {
+export async function checkPartSize(bucket: Bucket, options: RequestSizeOptions): Promise<StoreNote | undefined> {
   const ContentMD5 = createHash('md5').digest('base64');
   const input = { ...bucket.toUse(PROBE_KEY), UploadId: PROBE_KEY, PartNumber: 1, ContentMD5 };
-  await probeRequestSize(
+  return probeRequestSize(
     bucket,
     (what, Body, settings) =>
       bucket.call(what, (send) => send(new UploadPartCommand({ ...input, Body, ContentLength: Body.length })), settings),
@@ -84,7 +87,7 @@ interface SentPart {
   readonly hasReceipt: boolean;
 }
 
-async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, bytes: Buffer, signal: AbortSignal): Promise<SentPart> {
+async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, bytes: Buffer, settings: CallSettings): Promise<SentPart> {
   const input = { ...bucket.toUse(key), UploadId: id, PartNumber: number, Body: bytes, ContentLength: bytes.length };
   let checksum: BodyChecksum | undefined;
   const { ETag, hasReceipt } = await bucket.call(
@@ -95,7 +98,7 @@ async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, byt
       return { ETag: response.ETag, hasReceipt: isReceiptFor(bytes, response, service) };
     },
     {
-      signal,
+      ...settings,
       deadlineMs: bucket.deadlineFor(bytes.length),
       uses: { checksum: true, body: true },
     },

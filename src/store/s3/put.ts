@@ -5,6 +5,7 @@ import { WardenError } from '../../errors.ts';
 import { createObject, type Creation } from '../create.ts';
 import { crcHex } from '../spool-reader.ts';
 import type { CallOptions, StoredObject } from '../types.ts';
+import { UploadWatch } from '../upload-watch.ts';
 import type { Bucket } from './bucket.ts';
 import { deleteQuietly } from './delete.ts';
 import { confirmObject, findObject, toBase64, type SentObject } from './head.ts';
@@ -35,6 +36,7 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
         {
           signal: options.signal,
           deadlineMs: bucket.deadlineFor(body.length),
+          watch: new UploadWatch(bucket),
           expects: ['changed', 'immutable'],
           uses: { conditional: true, checksum: true, body: true },
         },

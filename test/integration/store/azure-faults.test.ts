@@ -246,6 +246,14 @@ describe('data in transit', () => {
     store = open();
   });
 
+  test.each(['Put Blob', 'Put Block'])('a stalled %s is sent again long before its deadline', async (name) => {
+    store = open(SHORT_TIMEOUT, { minRate: 10 });
+    const rule = proxy.fail({ ...OPERATIONS[name]!.only, action: 'stall' });
+    await OPERATIONS[name]!.run();
+    expect(rule.hits).toBe(1);
+    store = open();
+  });
+
   test('a slow reader is not mistaken for a slow store', async () => {
     store = open(SHORT_TIMEOUT);
     const blocks: Buffer[] = [];

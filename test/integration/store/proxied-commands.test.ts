@@ -7,6 +7,7 @@ import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { product } from '../../support/product.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { type Nginx, startNginx } from '../../support/stores/proxies.ts';
+import { startS3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -84,4 +85,29 @@ test('a size limit is a warning of config check, until a backup in another store
   await cluster.fill({ keys: 20, valueBytes: 100_000, prefix: '/data/', compressible: false });
   await setup.backup();
   expect(await check()).toMatchObject({ code: 1, stdout: expect.stringMatching(/FAILED.*413/) });
+});
+
+test('a large request without a response is only a warning of config check', async () => {
+  await using proxy = await startS3FaultProxy(gateway.endpoint);
+  proxy.fail({ verb: 'UploadPart', times: Infinity, action: 'stall' });
+  const s3Options = { endpoint: proxy.url, requestTimeout: '2s' };
+  const setup = product({ directory: temporaryDirectory('stalled'), cluster, s3: { gateway, bucket: 'backups' }, s3Options });
+  const result = await runInProcess(['config', 'check', '--connect', '--config', setup.configPath]);
+  expect(result).toMatchObject({ code: 0, stdout: expect.stringMatching(/warning: uploads may stall.*MTU/) });
+});
+
+test('a backup warns of a stalled upload on standard error, and finishes', async () => {
+  await gateway.createBucket('stalling');
+  await using proxy = await startS3FaultProxy(gateway.endpoint);
+  proxy.fail({ verb: 'PutObject', path: '.db.zst', action: 'stall' });
+  const s3Options = { endpoint: proxy.url, requestTimeout: '2s' };
+  const setup = product({
+    directory: temporaryDirectory('stalling'),
+    cluster,
+    noDisk: true,
+    s3: { gateway, bucket: 'stalling' },
+    s3Options,
+  });
+  const result = await runInProcess(['backup', '--config', setup.configPath]);
+  expect(result).toMatchObject({ code: 0, stderr: expect.stringMatching(/warning: .*PUT of .* no response .*sending it again/) });
 });

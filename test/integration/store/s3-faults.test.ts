@@ -174,6 +174,15 @@ describe('a timeout', () => {
     );
   });
 
+  test.concurrent.each(['PutObject', 'UploadPart'] as const)('a stalled %s is sent again early, without using a retry', async (verb) => {
+    await using own = await startS3FaultProxy(gateway.endpoint);
+    const patient = open({ requestTimeoutMs: 10_000, retries: 0 }, { minRate: 100 }, own);
+    const rule = own.fail({ verb, action: 'stall' });
+    await OPERATIONS[verb]!(patient);
+    await patient.close();
+    expect(rule.hits).toBe(1);
+  });
+
   // These tests wait for timeouts, so they run concurrently, each with its own proxy.
   describe.concurrent.each(Object.keys(OPERATIONS) as S3Operation[])('%s without a response', (verb) => {
     test.each(['stall', 'stall-after'] as const)('%s is retried, and the result is correct', async (action) => {
@@ -268,6 +277,14 @@ describe('data in transit', () => {
       expect([...new Set(etags)]).toEqual([expect.any(String)]);
     },
   );
+
+  test('a download whose ranges are throttled beyond the retries reads the rest with one request', async () => {
+    proxy.fail({ verb: 'Get', nth: 15, times: 40, action: { status: 429, code: 'TooManyRequests' } });
+    expect((await collect('fixed/large', open({ retries: 0 }, { rangeBytes: 100_000 }))).equals(content)).toBe(true);
+    const [, first, last] = /(\d+)-(\d+)/.exec(proxy.requests.at(-1)!.headers.range!)!;
+    expect(Number(first)).toBeLessThan(LARGE - 1_000_000);
+    expect(Number(last)).toBe(LARGE - 1);
+  });
 
   test('a download that is always cut off at the same offset fails with an error', async () => {
     proxy.fail({ verb: 'Get', times: 99, action: { shortRead: 0 } });
