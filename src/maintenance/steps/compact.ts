@@ -11,7 +11,6 @@
  * under NOSPACE. But each also scans all keys.
  */
 import { AGAIN, poll } from '../../util/polling.ts';
-import { formatBytes } from '../../util/units.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
@@ -19,6 +18,7 @@ import { isOwnCompaction } from '../planner/compactor.ts';
 import { pastCutOf } from '../planner/quota/cut-result.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { areClientsWriting, awaitCommits, STALE_COMMITS } from './commits.ts';
+import { freedSpaceOf, freedText } from './freed-space.ts';
 import { memberOf, nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
 /** A cut waits for the slower members as long as the first one took, and at least this long. */
@@ -63,13 +63,13 @@ export async function compact(
     );
   }
   const tookMs = Math.round(performance.now() - started);
-  const freed = freedBytes(state, after);
+  const space = freedSpaceOf(state, after);
   const removed = state.compactRevision === undefined ? undefined : String(revision - before);
   const message =
     outcome === 'already'
       ? `revision ${text} was already compacted`
-      : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} inside the database file`;
-  events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
+      : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and ${freedText(space)}`;
+  events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, ...space }, LOG_MESSAGES.compacted);
   const isOneOff = routine !== true && !isOwnCompaction(state);
   await context.note({
     kind: 'compacted',
@@ -219,13 +219,6 @@ function hasShrunk(before: ClusterState | undefined, now: ClusterState, id: stri
 function timeoutFor(state: ClusterState, { timings }: StepContext): number {
   const largest = Math.max(0, ...state.members.map(({ dbSizeInUse }) => dbSizeInUse));
   return timings.compactMs + Math.round((largest / SLOWEST_BYTES_PER_SECOND) * 1000);
-}
-
-function freedBytes(before: ClusterState, after: ClusterState): number {
-  const fullest = before.members.toSorted((a, b) => b.dbSize - a.dbSize)[0];
-  const now = fullest && memberOf(after, fullest.id);
-  if (fullest === undefined || now === undefined) return 0;
-  return Math.max(0, now.dbSize - now.dbSizeInUse - (fullest.dbSize - fullest.dbSizeInUse));
 }
 
 async function withProgress<T>(context: StepContext, message: string, work: () => Promise<T>): Promise<T> {
