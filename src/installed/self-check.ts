@@ -2,7 +2,7 @@
  * The probe itself, which runs in the sandbox of a service. It only reads, apart from one test object in each store, so
  * it can run beside the service. It sends no request to a receiver.
  */
-import { access, constants } from 'node:fs/promises';
+import { constants } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { FilesReader, reasonWithAdvice } from '../backup/files/read.ts';
 import { selectFiles } from '../backup/files/selection.ts';
@@ -21,6 +21,7 @@ import { readText } from '../platform/instances/files.ts';
 import { findEtcd } from '../restore/build/etcd-binaries.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
+import { requireAccess } from '../util/access.ts';
 import { CA_VARIABLES, pickVariables } from '../util/net/environment.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { orAbort } from '../util/waiting.ts';
@@ -109,7 +110,7 @@ async function checkDrillBinary({ drill }: ClusterConfig, signal: AbortSignal): 
 async function checkWritable(path: string | undefined): Promise<string[]> {
   if (path === undefined) return [];
   try {
-    await access(path, constants.W_OK | constants.X_OK);
+    await requireAccess(path, constants.W_OK | constants.X_OK);
     return [];
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
@@ -124,7 +125,7 @@ async function checkCaFiles(): Promise<string[]> {
   const problems: string[] = [];
   for (const [name, value] of Object.entries(pickVariables(process.env, CA_VARIABLES))) {
     for (const path of value.split(':')) {
-      const failure = await access(path, constants.R_OK).then(() => undefined, readFailure);
+      const failure = await requireAccess(path, constants.R_OK).then(() => undefined, readFailure);
       if (failure !== undefined) problems.push(`${name} names ${path}, but ${failure} (see docs/install.md#proxy-and-private-ca)`);
       else if ((await readText(path)) === MISSING_FILE)
         problems.push(`the file of ${name} is gone (\`systemctl cat etcd-warden\` shows its path)`);

@@ -2,7 +2,7 @@
  * A store in a directory. An object gets its name once its bytes are synced, and the call returns once the directory
  * entry is synced too.
  */
-import { access, constants, unlink } from 'node:fs/promises';
+import { constants, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { LocalStoreConfig } from '../../config/types.ts';
 import { parseKey } from '../../format/object-keys.ts';
@@ -11,6 +11,7 @@ import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
 import { sweepTemporaryFiles } from '../temporary-files.ts';
 import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
+import { requireAccess } from '../../util/access.ts';
 import { isErrno } from '../../util/errno.ts';
 import { diskFull, readNearestFreeBytes, localError } from './errors.ts';
 import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
@@ -100,7 +101,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           const at = await root.forWriting();
           const directory = join(at, TEMPORARY_DIRECTORY);
           // Only the kernel knows about read-only mounts, ACLs and security modules.
-          await access(directory, constants.W_OK | constants.X_OK);
+          await requireAccess(directory, constants.W_OK | constants.X_OK);
           const { limits, warnings } = await probeLimitations(directory, path);
           const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
           // With `expireAfter`, another job removes the backups by design.
