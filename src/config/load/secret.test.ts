@@ -265,6 +265,23 @@ describe('a secret', () => {
     expect(warnings.filter((warning) => warning.includes(`LoadCredential=notify-slack-url:${stored}`))).toHaveLength(count);
   });
 
+  test.each([
+    ['254 has omitted the empty directory', 'CREDENTIALS_DIRECTORY=/run/credentials/etcd-warden.service\0', true],
+    ['239 lets the service read the file itself', 'USER=etcd-warden\0', false],
+  ])('in /etc/credstore needs a restart only if systemd passes credentials: %s', (_, environ, needsRestart) => {
+    const texts: Record<string, string> = {
+      '/etc/etcd-warden/config.yaml': 'clusters: {main: {endpoints: [a:1]}}\nstores: {disk: {type: local, path: /srv}}',
+      '/etc/credstore/etcd-warden.notify-slack-url': 'https://hooks.example.org/x',
+      '/sys/fs/cgroup/system.slice/etcd-warden.service/cgroup.procs': '42\n',
+      '/proc/42/environ': environ,
+    };
+    const files: FileAccess = {
+      read: (path) => texts[path] ?? '',
+      stat: (path) => (path in texts ? { kind: 'file', mode: 0o600 } : undefined),
+    };
+    expect(loadConfig({ env: {}, files }).warnings.join().includes('restart it')).toBe(needsRestart);
+  });
+
   describe('in a directory that is closed to this user', () => {
     const path = '/etc/etcd-warden/config.yaml';
     const denied = Object.assign(new Error('EACCES: permission denied'), { code: 'EACCES' });

@@ -4,6 +4,7 @@
  */
 import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../../errors.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
 import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
@@ -188,6 +189,8 @@ function fileSecret(path: string, files: FileAccess, credentialOrigin?: string):
 
 /** The systemd credentials directory of the service. Commands outside the service check it too. */
 export const UNIT_CREDENTIALS = '/run/credentials/etcd-warden.service';
+/** The cgroup of the service, with cgroup v2 and v1. */
+const UNIT_CGROUPS = ['/sys/fs/cgroup', '/sys/fs/cgroup/systemd'].map((root) => `${root}/system.slice/etcd-warden.service`);
 /**
  * Where LoadCredential= looks up a name without a path (systemd.exec). Only root can read these directories, but they
  * also exist while the service is stopped.
@@ -223,14 +226,25 @@ function credentialFile(name: string, { env, files, fileless }: SecretContext): 
   return (directory === '' ? outside : [join(directory, name)]).find((path) => files.stat(path)?.kind === 'file');
 }
 
+/**
+ * Whether the service is running, and has only the secrets that systemd passed at its start. systemd 254 and 255 omit an
+ * empty credentials directory, but still name it in the environment.
+ */
+function runsWithCredentials(files: FileAccess): boolean {
+  if (files.stat(UNIT_CREDENTIALS) !== undefined) return true;
+  const read = (path: string): string => orUndefined(() => files.read(path)) ?? '';
+  const pids = UNIT_CGROUPS.flatMap((cgroup) => read(join(cgroup, 'cgroup.procs')).match(/^\d+$/gm) ?? []);
+  return pids.some((pid) => read(`/proc/${pid}/environ`).includes(`CREDENTIALS_DIRECTORY=${UNIT_CREDENTIALS}\0`));
+}
+
 function credentialSecret(name: string, context: SecretContext): Secret {
   const { env, files } = context;
   const origin = `credential ${name}`;
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
   if (path !== undefined) {
-    // The directory of the service exists while it runs, and is searched first.
-    const isUndelivered = directory === '' && dirname(path) !== UNIT_CREDENTIALS && files.stat(UNIT_CREDENTIALS) !== undefined;
+    // The directory of the service is searched first.
+    const isUndelivered = directory === '' && dirname(path) !== UNIT_CREDENTIALS && runsWithCredentials(files);
     const undelivered = `the running service lacks the credential ${name}: restart it. If that does not help, as before systemd 251, first add \`LoadCredential=${name}:${path}\` with \`systemctl edit etcd-warden\``;
     return { ...fileSecret(path, files, origin), ...(isUndelivered && { undelivered }) };
   }
