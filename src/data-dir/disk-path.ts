@@ -70,7 +70,7 @@ export async function isHiddenBySandbox(path: string, hostMounts: readonly Mount
 }
 
 /** A sandbox also mounts directories onto themselves, to make them read-only. Those hide nothing. */
-function isSandboxMount(own: Mount | undefined, hostMounts: readonly Mount[]): boolean {
+export function isSandboxMount(own: Mount | undefined, hostMounts: readonly Mount[]): boolean {
   if (own === undefined) return false;
   const ofHost = mountOf(own.path, hostMounts);
   if (ofHost === undefined) return INACCESSIBLE.test(own.source);

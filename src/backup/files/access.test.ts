@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseMounts } from '../../util/mounts.ts';
-import { accessAdviceOf, staleMountsOf } from './access.ts';
+import { accessAdviceOf, movedMountsOf, staleMountsOf } from './access.ts';
 
 test.each([
   ['/srv/pki', 'ENOENT', 'pod', /\/srv\/pki of the node.*controlPlane\.backupFiles.*volumeMounts/],
@@ -19,4 +19,10 @@ test('a file that root would miss too gets no advice', () => {
 test('a stored file is stale if the host has replaced the source of its mount', () => {
   const mounts = parseMounts('1 0 8:1 /a/key//deleted /a/key ro - ext4\n2 0 8:1 /b//deleted /b ro - ext4\n3 0 8:1 /c /c ro - ext4');
   expect(staleMountsOf(['/a', '/c'], mounts)).toEqual(['/a/key']);
+});
+
+test('a stored file may be stale if the host has moved the source of its mount aside', () => {
+  const ofHost = parseMounts('1 0 8:1 / / rw - ext4\n2 1 8:2 / /home rw - ext4');
+  const own = parseMounts('3 0 0:9 / /home ro - tmpfs\n4 3 8:2 /ops/a.old /home/ops/a ro - ext4\n5 3 8:2 /ops/b /home/ops/b ro - ext4');
+  expect(movedMountsOf(['/home/ops/a', '/home/ops/b'], own, ofHost)).toEqual(['/home/ops/a']);
 });

@@ -1,6 +1,8 @@
 /** Explains host files that the service or a pod does not see as root does. Pure. */
+import { dirname } from 'node:path';
+import { isSandboxMount } from '../../data-dir/disk-path.ts';
 import { isHiddenFromService, isInHome, type Sandbox } from '../../platform/sandbox.ts';
-import { isWithin, type Mount } from '../../util/mounts.ts';
+import { isWithin, type Mount, mountOf } from '../../util/mounts.ts';
 
 /** Returns how to give access to a file after this error, if the sandbox can be its cause. */
 export function accessAdviceOf(path: string, errno: string | undefined, sandbox: Sandbox | undefined): string | undefined {
@@ -11,7 +13,7 @@ export function accessAdviceOf(path: string, errno: string | undefined, sandbox:
   if (sandbox !== 'service') return undefined;
   if (isHiddenFromService(path) && (isMissing || isDenied)) {
     const directives = isInHome(path) ? 'ProtectHome=tmpfs and BindReadOnlyPaths=' : 'BindReadOnlyPaths=';
-    return `the service sees this directory only with ${directives} (docs/install.md#systemd-service)`;
+    return `the service sees this path only with ${directives}, and needs a restart if the path is new (docs/install.md#systemd-service)`;
   }
   return isDenied ? 'the service needs the drop-in for backup.files (docs/install.md#systemd-service)' : undefined;
 }
@@ -19,5 +21,20 @@ export function accessAdviceOf(path: string, errno: string | undefined, sandbox:
 /** Returns the mounts that still show a file or directory that the host has since replaced or deleted. */
 export function staleMountsOf(paths: readonly string[], mounts: readonly Mount[]): string[] {
   const stale = mounts.filter(({ isDeleted }) => isDeleted).map(({ path }) => path);
-  return stale.filter((mount) => paths.some((path) => isWithin(path, mount) || isWithin(mount, path)));
+  return stale.filter((mount) => overlaps(mount, paths));
+}
+
+/**
+ * Returns the service's mounts whose source has another path on the host. A mount follows a file that is moved aside, and
+ * keeps the target that a symbolic link had at the start.
+ */
+export function movedMountsOf(paths: readonly string[], mounts: readonly Mount[], hostMounts: readonly Mount[]): string[] {
+  const binds = mounts.filter(({ path, isDeleted }) => isHiddenFromService(dirname(path)) && isDeleted !== true);
+  const uncovered = binds.filter((mount) => mountOf(mount.path, mounts) === mount);
+  const moved = uncovered.filter((mount) => isSandboxMount(mount, hostMounts)).map(({ path }) => path);
+  return moved.filter((mount) => overlaps(mount, paths));
+}
+
+function overlaps(mount: string, paths: readonly string[]): boolean {
+  return paths.some((path) => isWithin(path, mount) || isWithin(mount, path));
 }

@@ -11,9 +11,10 @@ import { formatBytes } from '../../util/units.ts';
 import { asError, explained } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
+import { readHostMounts } from '../../platform/record/observe.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { readMounts } from '../../util/mounts.ts';
-import { accessAdviceOf, staleMountsOf } from './access.ts';
+import { accessAdviceOf, movedMountsOf, staleMountsOf } from './access.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -84,9 +85,19 @@ export class FilesReader {
       else if (await this.#find(path, found)) this.paths.push(path);
     }
     for (const each of found.values()) yield* this.#entry(each);
-    for (const path of staleMountsOf(paths, await readMounts()))
-      this.#report(path, 'the host has replaced it since it was mounted: restart the service or the pod', 'changed');
+    // What was found includes the targets of symbolic links.
+    await this.#reportStaleMounts([...paths, ...found.keys()]);
     yield TAR_END;
+  }
+
+  async #reportStaleMounts(paths: readonly string[]): Promise<void> {
+    const mounts = await readMounts();
+    for (const path of staleMountsOf(paths, mounts))
+      this.#report(path, 'the host has replaced it since it was mounted: restart the service or the pod', 'changed');
+    if (sandboxOf() !== 'service') return;
+    const reason =
+      'it may be stale, because the host has replaced it since it was mounted, or it is a symbolic link: restart the service, or back up the target of the link instead';
+    for (const path of movedMountsOf(paths, mounts, await readHostMounts('/'))) this.#report(path, reason, 'changed');
   }
 
   /** Adds everything below `path` to `found`, or nothing if that would exceed the limits. */

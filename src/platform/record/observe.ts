@@ -84,6 +84,6 @@ export async function findDiskPaths({ dataDir, walDir }: DataPaths, launch?: Lau
 }
 
 /** The service shares the PID namespace of the host, so process 1 is outside its sandbox. */
-function readHostMounts(root: string): Promise<readonly Mount[]> {
+export function readHostMounts(root: string): Promise<readonly Mount[]> {
   return readMounts(join(root, 'proc/1/mountinfo'));
 }
