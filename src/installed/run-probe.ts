@@ -15,6 +15,7 @@ import { orUndefined } from '../util/fallback.ts';
 import { runBinary } from '../util/run-binary.ts';
 import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
+import { startFailureOf } from './start-failure.ts';
 import { type InstalledUnit, isRunning, SERVICE_UNITS } from './units.ts';
 
 export const RUNTIME_UNITS = '/run/systemd/system';
@@ -83,13 +84,12 @@ function userOf(unit: Properties): string {
   return ['User', 'Group', 'DynamicUser'].flatMap(unit).join(':');
 }
 
-/** The first lines have the cause, and later ones only its effects. */
 async function readFailureFromJournal(name: string, signal: AbortSignal): Promise<string> {
   await runTool(['journalctl', '--sync'], signal);
   const { stdout } = await runTool(['journalctl', '--quiet', '--output=cat', `--unit=${name}`], signal);
-  const lines = stdout.replaceAll(`${name}: `, '').split('\n');
-  const causes = lines.filter((line) => line.trim() !== '' && !line.startsWith('Starting '));
-  return causes.slice(0, 2).join('; ');
+  const selinuxMode = await readText('/sys/fs/selinux/enforce');
+  const isEnforcing = selinuxMode !== undefined && selinuxMode.trim() !== '0';
+  return startFailureOf(name, stdout, isEnforcing);
 }
 
 /** Also runs after an interruption, so it does not take the signal of the command. */
