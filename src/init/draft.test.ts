@@ -131,10 +131,18 @@ describe('the proxy and the CAs', () => {
     inside: variables,
     outside: variables,
     credentials: new Map(),
+    files: [],
   });
 
   test('reach a service that has only a directory, because receivers need them', async () => {
     expect((await draftOf({}, proxy)).environment).toEqual(proxy);
+  });
+
+  test('are named with the way to remove them, by each run, and without the password', async () => {
+    const variables = { https_proxy: 'http://user:p@ss/word@proxy.example.org:3128' };
+    const warning = expect.stringMatching(/\(https_proxy=http:\/\/proxy.example.org:3128\).*run `sed /);
+    expect((await draftOf({}, variables)).warnings).toEqual([warning]);
+    expect((await draftOf({}, {}, savedWith(variables))).warnings).toEqual([warning]);
   });
 
   test('include a file that only root can read, as a credential', async () => {

@@ -5,19 +5,16 @@ import { WardenError } from '../errors.ts';
 import { listInstances } from '../platform/instances/list.ts';
 import { captureInstances } from '../platform/record/capture.ts';
 import { readRecord, RECORD_FILE, type RecordedEtcd, renderRecord } from '../platform/record/record.ts';
-import { orUndefined } from '../util/fallback.ts';
 import { mountOf, readMounts } from '../util/mounts.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { orAbort } from '../util/waiting.ts';
 import { readUsedPath } from './directories.ts';
+import { DISKS_UNIT, diskUnitsOf } from './disk-units.ts';
 import { createFile, exists, type NewFile, readState } from './files.ts';
-import { UNIT_DIRECTORY } from './installed-service.ts';
+import { APPLY_DROP_INS, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
-import { fileOf, word } from './units.ts';
 
-const DROP_INS = ['etcd-warden', 'etcd-warden-backup', 'etcd-warden-once'].map((unit) =>
-  join(UNIT_DIRECTORY, `${unit}.service.d/etcd-disks.conf`),
-);
+export const DISK_DROP_INS = dropInPathsOf('etcd-disks.conf');
 const READ_TIMEOUT_MS = 30_000;
 
 export interface RecordPlan {
@@ -55,7 +52,7 @@ export async function updateRecord(dryRun: boolean, signal: AbortSignal): Promis
     files.push({ path: file.path, existed });
   }
   const changesUnits = files.some(({ path, existed }) => path !== RECORD_FILE && !existed);
-  return { files, start: changesUnits ? 'systemctl daemon-reload && systemctl try-restart etcd-warden' : undefined };
+  return { files, start: changesUnits ? APPLY_DROP_INS : undefined };
 }
 
 async function readPlan(signal: AbortSignal): Promise<RecordPlan> {
@@ -67,8 +64,10 @@ async function readPlan(signal: AbortSignal): Promise<RecordPlan> {
   const entries = [...running, ...(await readRecord()).filter(isStopped)];
   const files: NewFile[] = [{ path: RECORD_FILE, content: await renderRecord(entries), replaces: true }];
   const hidden = await listHiddenDisks(entries);
-  for (const path of DROP_INS) {
-    if (hidden.length > 0 || (await exists(path))) files.push({ path, content: diskDropInOf(hidden), replaces: true });
+  const { service, dropIn } = diskUnitsOf(hidden);
+  const units = [{ path: join(UNIT_DIRECTORY, DISKS_UNIT), content: service }, ...DISK_DROP_INS.map((path) => ({ path, content: dropIn }))];
+  for (const unit of units) {
+    if (hidden.length > 0 || (await exists(unit.path))) files.push({ ...unit, replaces: true });
   }
   return { running, files };
 }
@@ -93,14 +92,4 @@ async function listHiddenDisks(entries: readonly RecordedEtcd[]): Promise<string
 async function isPrivate(directory: string): Promise<boolean> {
   const stats = await stat(directory).catch(() => undefined);
   return stats !== undefined && (stats.mode & 0o007) === 0;
-}
-
-/** A path that a unit cannot name is left out. The service then reports that it cannot see the disk. */
-function diskDropInOf(directories: readonly string[]): string {
-  const sources = directories.flatMap((path) => orUndefined(() => word(`-${path}`)) ?? []);
-  return fileOf([
-    "# The service measures etcd's disks through these directories. It can neither list nor enter them.",
-    '[Service]',
-    ...sources.map((source, index) => `BindReadOnlyPaths=${source}:/run/etcd-warden-disk-${index + 1}:norbind`),
-  ]);
 }

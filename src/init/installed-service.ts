@@ -6,6 +6,8 @@ import { exists } from './files.ts';
 
 export const DAEMON_UNIT = 'etcd-warden.service';
 export const UNIT_DIRECTORY = '/etc/systemd/system';
+const SERVICES = [DAEMON_UNIT, 'etcd-warden-backup.service', 'etcd-warden-once.service'];
+export const APPLY_DROP_INS = 'systemctl daemon-reload && systemctl try-restart etcd-warden';
 const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
 /** This directory exists if systemd is the init system (sd_booted). */
 const SYSTEMD_BOOTED = '/run/systemd/system';
@@ -19,6 +21,11 @@ const SCHEDULING_UNITS = [
 export interface EnabledUnit {
   readonly kind: 'daemon' | 'timer';
   readonly name: string;
+}
+
+/** `init` writes each drop-in for the daemon and for the services of both timers. */
+export function dropInPathsOf(name: string): string[] {
+  return SERVICES.map((service) => join(UNIT_DIRECTORY, `${service}.d`, name));
 }
 
 export async function isUnitInstalled(name: string, root = '/'): Promise<boolean> {

@@ -7,13 +7,16 @@ import { CA_VARIABLES, lackingNetworkVariablesOf, NETWORK_VARIABLES, pickVariabl
 import { readUsedPath } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
+import { proxyWarningsOf } from './saved-proxy.ts';
 import type { StoreAccess } from './store-access.ts';
-import { readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
+import { ENVIRONMENT_FILE, readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
 import { isHiddenBySandbox } from './units.ts';
 
 export interface ServiceAccess extends StoreAccess {
   /** The names of credentials, by the environment variable that must have their path. */
   readonly credentialVariables: Variables;
+  /** The drop-in of an earlier run names the file, even if the operator has since removed its variables. */
+  readonly keepsEnvironmentFile: boolean;
 }
 
 /** @returns undefined unless `init` has set up this host before */
@@ -52,7 +55,19 @@ export async function addNetworkAccess(
       reads.push(...paths);
     }
   }
-  return { environment: { ...environment, ...stores.environment }, credentialVariables, reads: [...reads, ...stores.reads], warnings };
+
+  const origin = saved === undefined ? 'this shell' : 'an earlier init';
+  warnings.push(...proxyWarningsOf(environment, origin));
+  const savedCas = CA_VARIABLES.filter((name) => name in environment || name in credentialVariables);
+  for (const name of savedCas)
+    warnings.push(`the service keeps ${name}=${wanted[name]} of ${origin}: to remove it, see docs/install.md#proxy-and-private-ca`);
+  return {
+    environment: { ...environment, ...stores.environment },
+    credentialVariables,
+    keepsEnvironmentFile: saved?.files.includes(ENVIRONMENT_FILE) === true,
+    reads: [...reads, ...stores.reads],
+    warnings,
+  };
 }
 
 /** The service has another working directory. */

@@ -24,8 +24,9 @@ import { planRecord } from './etcd-record.ts';
 import { exists, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment } from './network.ts';
+import { isExample } from './packaged-files.ts';
 import { retentionFor } from './retention.ts';
-import { isExample, planService, type ServicePlan } from './service.ts';
+import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { checkExistingStores, findUnnamedBackups } from './stores.ts';
 

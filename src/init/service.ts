@@ -1,7 +1,6 @@
 /** Plans the files and directories of the systemd service. */
-import { readFile, realpath } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { selectFiles } from '../backup/files/selection.ts';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
@@ -14,17 +13,18 @@ import { abortAfter } from '../util/timeouts.ts';
 import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
 import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
-import { exists, type NewFile } from './files.ts';
-import { listHostFileMounts } from './host-files.ts';
-import { DAEMON_UNIT, isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
+import { findExposedHomes } from './exposed-homes.ts';
+import type { NewFile } from './files.ts';
+import { listHostFileMounts, listHostFiles } from './host-files.ts';
+import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
+import { findBinaryWarnings, readMissingUnits } from './packaged-files.ts';
 import { renewalUnitsOf } from './renewal-units.ts';
 import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
-const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
 const UNITS = [DAEMON_UNIT, ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
 const FIRST_WITH_CREDENTIALS = 247;
@@ -70,27 +70,34 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const hasSecrets = credentials.size > 0 || cluster.kubernetes.encryptionConfig !== undefined;
   const readsSecretsDirectly = hasSecrets && !systemd.supportsCredentials;
   const readsAllFiles = cluster.backup.files.length > 0 || readsSecretsDirectly;
-  const inputs = [draft.path, ...access.reads, ...(await listClusterInputs(cluster, signal))];
+  const hostFiles = await planHostFiles(cluster, signal);
+  const drillBinaries = cluster.drill.etcd === undefined ? [] : [cluster.drill.etcd];
+  const hasEnvironmentFile = access.keepsEnvironmentFile || Object.keys(access.environment).length > 0;
   const needs: ServiceNeeds = {
     config: draft.path,
     credentials: systemd.supportsCredentials ? credentials : new Map(),
     optionalCredentials: Object.values(access.credentialVariables),
     systemd: systemd.version,
     variables: Object.entries(access.credentialVariables).map(([name, file]) => `${name}=${credentialsDirectoryOf('%n')}/${file}`),
-    environmentFile: Object.keys(access.environment).length > 0 ? ENVIRONMENT_FILE : undefined,
-    paths: await readUsedPaths(directories, inputs, readsAllFiles),
+    environmentFile: hasEnvironmentFile ? ENVIRONMENT_FILE : undefined,
+    paths: [
+      ...(await readUsedPaths(directories, [draft.path, ...access.reads], readsAllFiles)),
+      ...hostFiles.paths,
+      ...(await readUsedPaths([], drillBinaries, readsAllFiles)),
+    ],
     readsAllFiles,
     lacksUserNamespaces: (await readUserNamespaceLimit()) === 0,
   };
 
   const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
-  const missingUnits = await readMissingUnits();
+  const missingUnits = await readMissingUnits(UNITS);
   const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...generatedUnitsOf(draft, systemd, needs, keysFile)];
   const warnings = [
     ...storeWarningsOf(config),
     ...credentialWarningsOf(systemd, readsSecretsDirectly),
+    ...hostFiles.warnings,
     ...missingUnits.warnings,
-    ...(await findStartWarnings(systemd)),
+    ...(await findStartWarnings(systemd, missingUnits.files)),
   ];
   return { files, directories, createsUser, laysOutState, start: startCommandOf(systemd), warnings };
 }
@@ -154,12 +161,19 @@ function credentialsOf(draft: Draft, { entries }: LoadedConfig): Map<string, str
   return credentials;
 }
 
-/** Lists the directories of hidden host files, and the etcd binary for drills. */
-async function listClusterInputs({ backup, drill, endpoints }: ClusterConfig, signal: AbortSignal): Promise<string[]> {
-  const binaries = drill.etcd === undefined ? [] : [drill.etcd];
-  if (backup.files.length === 0) return binaries;
-  const hostFiles = await selectFiles(backup.files, endpoints, signal);
-  return [...(await listHostFileMounts(hostFiles.paths)), ...binaries];
+/** `init` overwrites nothing, so a home directory that an earlier release has mounted stays, with a warning. */
+async function planHostFiles(cluster: ClusterConfig, signal: AbortSignal): Promise<{ paths: UsedPath[]; warnings: string[] }> {
+  const mounts = new Map(await listHostFileMounts(await listHostFiles(cluster, signal)));
+  const exposed = (await findExposedHomes(mounts)).filter(({ directory }) => mounts.has(directory));
+  for (const { directory } of exposed) mounts.set(directory, [directory]);
+  const mounted = [...mounts.values()].flat();
+  const alone = mounted.filter((path) => !mounts.has(path));
+  const warnings = exposed.map(({ warning }) => warning);
+  if (alone.length > 0)
+    warnings.push(
+      `to keep home directories hidden, the service gets ${alone.join(', ')} without the directory. If you replace such a file, backups warn until you restart the daemon; of a symbolic link, they always warn. A subdirectory avoids both`,
+    );
+  return { paths: mounted.map((path) => ({ path, writable: false, closedParent: undefined })), warnings };
 }
 
 async function readUsedPaths(writable: readonly string[], readOnly: readonly string[], readsAllFiles: boolean): Promise<UsedPath[]> {
@@ -203,20 +217,6 @@ function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, k
   return Array.from(contents, ([name, content]) => ({ path: join(UNIT_DIRECTORY, name), content }));
 }
 
-/** The Debian package and the tarball install the units. The npm package only contains them. */
-async function readMissingUnits(): Promise<Pick<ServicePlan, 'files' | 'warnings'>> {
-  const files: NewFile[] = [];
-  const warnings: string[] = [];
-  for (const name of UNITS) {
-    if (await isUnitInstalled(name)) continue;
-    const content = await readPackagedFile(join('systemd', name));
-    if (content !== undefined) files.push({ path: join(UNIT_DIRECTORY, name), content });
-    else if (name === DAEMON_UNIT)
-      warnings.push(`${name} is not installed: unpack the tarball of this release into /usr/local (docs/install.md)`);
-  }
-  return { files, warnings };
-}
-
 function storeWarningsOf(config: Config): string[] {
   const temporary = storeDirectoriesOf(config).filter(isTemporary);
   return temporary.map((path) => `the system deletes old files in ${path}: choose another store for real backups`);
@@ -231,38 +231,14 @@ function credentialWarningsOf({ version }: Systemd, readsSecretsDirectly: boolea
   return warnings;
 }
 
-async function findStartWarnings({ isInstalled }: Systemd): Promise<string[]> {
+async function findStartWarnings({ isInstalled, version }: Systemd, newUnits: readonly NewFile[]): Promise<string[]> {
   if (!isInstalled) return ['this host has no systemctl: without systemd, run `etcd-warden run` as root under your supervisor'];
-  if (await existsIn(BINARY_PATH, 'etcd-warden')) return [];
-  return ['systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= in a drop-in (docs/install.md)'];
+  return findBinaryWarnings(version, newUnits);
 }
 
 function startCommandOf({ isServiceRunning }: Systemd): string {
   const enable = isServiceRunning ? 'systemctl enable etcd-warden && systemctl restart etcd-warden' : 'systemctl enable --now etcd-warden';
   return `systemctl daemon-reload && ${enable}`;
-}
-
-/** Returns whether a configuration file is an unchanged copy of the example, as the Debian package installs it. */
-export async function isExample(path: string): Promise<boolean> {
-  const read = (file: string): Promise<string | undefined> => readFile(file, 'utf8').catch(() => undefined);
-  const [text, ...examples] = await Promise.all([
-    read(path),
-    read('/usr/share/etcd-warden/config.yaml'),
-    read('/usr/local/share/etcd-warden/config.yaml'),
-    readPackagedFile('config/etcd-warden.yaml'),
-  ]);
-  return text !== undefined && examples.includes(text);
-}
-
-/** Reads a file of the npm package or the checkout that runs. The single executable has none. */
-function readPackagedFile(path: string): Promise<string | undefined> {
-  return realpath(process.argv[1] ?? '')
-    .then((binary) => readFile(join(dirname(binary), '..', path), 'utf8'))
-    .catch(() => undefined);
-}
-
-async function existsIn(directories: readonly string[], name: string): Promise<boolean> {
-  return (await Promise.all(directories.map((directory) => exists(join(directory, name))))).includes(true);
 }
 
 /** @returns undefined if systemctl is missing or fails */

@@ -14,6 +14,8 @@ export interface UnitEnvironment {
   readonly outside: Variables;
   /** The source files, by credential name. They need not exist. */
   readonly credentials: ReadonlyMap<string, string>;
+  /** The environment files that exist. */
+  readonly files: readonly string[];
 }
 
 export function credentialsDirectoryOf(unit: string): string {
@@ -37,9 +39,12 @@ export async function readUnitEnvironment(unit: string, texts: readonly string[]
     const [name = '', value = ''] = assignment.split(/=(.*)/s);
     inside[name] = value;
   }
-  for (const path of valuesOf('EnvironmentFile')) {
-    const text = await readText(path.replace(/^-/, ''));
-    for (const [name, value] of parseEnvironmentFile(text ?? '')) inside[name] = value;
+  const files: string[] = [];
+  for (const path of valuesOf('EnvironmentFile').map((value) => value.replace(/^-/, ''))) {
+    const text = await readText(path);
+    if (text === undefined) continue;
+    files.push(path);
+    for (const [name, value] of parseEnvironmentFile(text)) inside[name] = value;
   }
   for (const name of valuesOf('UnsetEnvironment').flatMap(splitWords)) delete inside[name];
 
@@ -47,5 +52,5 @@ export async function readUnitEnvironment(unit: string, texts: readonly string[]
   for (const [name, value] of Object.entries(inside)) {
     if (value.startsWith(`${credentialsDirectoryOf(unit)}/`)) outside[name] = credentials.get(basename(value)) ?? value;
   }
-  return { inside, outside, credentials };
+  return { inside, outside, credentials, files };
 }

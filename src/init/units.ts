@@ -62,12 +62,16 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
 
 /** A directory that is closed to the service is replaced with an empty one, which shows only the path. */
 function accessTo({ path, writable, closedParent }: UsedPath): string[] {
-  // With a leading hyphen, a missing file does not keep the service from starting.
-  const bind = writable ? `BindPaths=${word(path)}` : `BindReadOnlyPaths=${word(`-${path}`)}`;
+  const bind = writable ? `BindPaths=${word(path)}` : readOnlyBindOf(path);
   if (isTemporary(path)) return [bind];
   if (isInHome(path)) return ['ProtectHome=tmpfs', bind];
   if (closedParent !== undefined) return [`TemporaryFileSystem=${word(closedParent)}:ro`, bind];
   return writable ? [`ReadWritePaths=${word(path)}`] : [];
+}
+
+/** With a leading hyphen, a missing file does not keep the service from starting. */
+export function readOnlyBindOf(path: string): string {
+  return `BindReadOnlyPaths=${word(`-${path}`)}`;
 }
 
 /** Whether the service finds this path only through a bind mount. */

@@ -1,6 +1,7 @@
 /** Derives the unit of a probe from that of a service: the same user, sandbox, environment and credentials, and nothing that acts. */
 import { basename } from 'node:path';
 import { flagOptions } from '../config/options/flags.ts';
+import { DISKS_UNIT } from '../init/disk-units.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { directivesOf } from '../platform/instances/unit-syntax.ts';
 import { PROBE_VARIABLE, type ProbeScope } from './probe-protocol.ts';
@@ -8,7 +9,7 @@ import type { InstalledUnit } from './units.ts';
 
 export const PROBE_TIMEOUT_MS = 90_000;
 
-/** Other dependencies would start or stop units, and `OnFailure=` would notify. */
+/** Other dependencies would start or stop units, and `OnFailure=` would notify. The unit that links etcd's disks also stays. */
 const KEPT_OF_UNIT = /^(RequiresMountsFor|JoinsNamespaceOf)$/;
 /** These run commands, supervise the process, or claim something that the running service has. */
 const DROPPED_OF_SERVICE =
@@ -49,11 +50,11 @@ function configurationFlagsOf(args: readonly string[]): string[] {
 
 export function probeUnitOf(service: Pick<InstalledUnit, 'name' | 'texts'>, { name, argv, scope, outputFile }: ProbeRequest): string {
   const directives = service.texts.flatMap(directivesOf);
-  const linesOf = (section: string, isKept: (directive: string) => boolean): string[] =>
-    directives.filter((each) => each.section === section && isKept(each.name)).map((each) => `${each.name}=${each.value}`);
+  const linesOf = (section: string, isKept: (directive: string, value: string) => boolean): string[] =>
+    directives.filter((each) => each.section === section && isKept(each.name, each.value)).map((each) => `${each.name}=${each.value}`);
   const text = [
     '[Unit]',
-    ...linesOf('Unit', (directive) => KEPT_OF_UNIT.test(directive)),
+    ...linesOf('Unit', (directive, value) => KEPT_OF_UNIT.test(directive) || value === DISKS_UNIT),
     '[Service]',
     ...linesOf('Service', (directive) => !DROPPED_OF_SERVICE.test(directive)),
     'Type=oneshot',

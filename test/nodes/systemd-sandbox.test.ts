@@ -86,17 +86,33 @@ test('init gives the service no file that a process names, unless it is an encry
 
 test('the daemon stores the current host files wherever they lie, and reports one that it cannot follow', async () => {
   const host = await addHost('files');
-  const files = ['/root/a', '/home/ops/pki/b', '/var/tmp/pki/c', '/opt/closed/d', '/home/ops/v1/e', '/tmp/f'];
-  for (const path of [...files, '/home/other/private']) await host.write(path, 'old', '600');
-  await host.sh('chmod 700 /opt/closed /home/ops; ln -s /home/ops/v1/e /root/link');
-  const configured = files.with(4, '/root/link').join(',');
-  await initAndStart(host, ['--encrypt', '--to=/srv/backups', `--backup-files=${configured}`, '--schedule=*/10 * * * * *', '--max-age=1h']);
+  const followed = ['/home/ops/pki/b', '/var/tmp/pki/c', '/opt/closed/d', '/home/ops/v1/e'];
+  const alone = ['/root/a', '/root/.ssh/config', '/tmp/f'];
+  const others = ['/home/ops/moved', '/home/other/private', '/root/.ssh/key'];
+  for (const path of [...followed, ...alone, ...others]) await host.write(path, 'old', '600');
+  await host.sh('chmod 700 /opt/closed /home/ops; mkdir /root/links; ln -s /home/ops/v1/e /root/links/e');
+  const configured = [...followed.with(3, '/root/links/e'), ...alone, '/home/ops/moved'].join(',');
+  const schedule = ['--schedule=*/10 * * * * *', '--max-age=1h'];
+  await initAndStart(host, ['--encrypt', '--to=/opt/closed/backups', `--backup-files=${configured}`, ...schedule]);
+  await host.sh('systemctl start etcd-warden-backup');
+  expect(await host.sh('cat /opt/closed/backups/main/*.json')).not.toContain('file-unread');
 
-  for (const path of files) await host.sh(`printf new >${path}.new; mv ${path}.new ${path}`);
-  await untilSucceeds(host, "grep -q '/tmp/f may be .* has replaced it' /srv/backups/main/*.json");
+  for (const path of [...followed, ...alone]) await host.sh(`printf new >${path}.new; mv ${path}.new ${path}`);
+  await host.sh('mv /home/ops/moved /home/ops/moved.old; printf new >/home/ops/moved');
+  for (const path of [...alone, '/home/ops/moved'])
+    await untilSucceeds(host, `grep -q '${path} may be .* has replaced it' /opt/closed/backups/main/*.json`);
   await host.sh('etcd-warden export latest --files /srv/files');
-  for (const path of files.slice(0, -1)) expect(await host.read(`/srv/files${path}`), path).toBe('new');
+  for (const path of followed) expect(await host.read(`/srv/files${path}`), path).toBe('new');
+  expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/root/.ssh`)).toBe('config\n');
   expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/home`)).toBe('ops\n');
+});
+
+test('a symbolic link directly in a home directory is stored with the content of its target, and named as possibly stale', async () => {
+  const host = await addHost('link');
+  await host.write('/home/ops/v1/a', 'content', '600');
+  await host.sh('ln -s /home/ops/v1/a /root/link; etcd-warden init --yes --encrypt --backup-files /root/link');
+  expect(await runUnit(host)).toMatch(/\/root\/link .* may be stale/);
+  expect(await host.sh('etcd-warden export latest --files - | tar -xO root/link')).toBe('content');
 });
 
 test("root's status and doctor report that the service fails, although root's own backup works", async () => {

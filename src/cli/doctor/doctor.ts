@@ -4,7 +4,7 @@ import { failsStrictly, worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
 import { ERRORS } from '../../errors.ts';
-import { findRecordWarnings } from '../../init/stale-record.ts';
+import { findSetupWarnings } from '../../init/setup-warnings.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { chosenCluster } from '../selection.ts';
 import { withWarnings } from '../output/json.ts';
@@ -27,7 +27,7 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
   const fails = verdict === 'bad' || (options.strict === true && doctorRun.checks.some(failsStrictly));
   const schedule = doctorRun.daemon && (await readScheduleView(loaded, cluster, doctorRun.daemon, context.now()));
   const daemonWarnings = schedule?.difference === undefined ? [] : [schedule.difference];
-  daemonWarnings.push(...(await findRecordWarnings(loaded.config.file, context.signal)));
+  daemonWarnings.push(...(await findSetupWarnings(loaded.config, context.signal)));
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), [...loaded.warnings, ...daemonWarnings]),

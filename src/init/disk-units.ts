@@ -1,0 +1,52 @@
+/**
+ * Renders the units through which the services measure etcd's disks. systemd skips a bind mount whose source is missing,
+ * but does not start a service if the source has an I/O error. So the services bind symbolic links, and a unit that runs
+ * before each of their starts removes the link to a failed disk.
+ */
+import { orUndefined } from '../util/fallback.ts';
+import { fileOf, word } from './units.ts';
+
+export const DISKS_UNIT = 'etcd-warden-disks.service';
+const LINKS = '/run/etcd-warden-disks';
+const DISK_TIMEOUT_SECONDS = 10;
+
+/**
+ * Its arguments are a directory and its link. A missing directory keeps its link, because its disk may be mounted later.
+ * grep has its own timeout: no signal ends a `stat` on a hung disk, so the pipe stays open.
+ */
+const LINK_SCRIPT = [
+  `if LC_ALL=C timeout -s KILL ${DISK_TIMEOUT_SECONDS} stat -Lc %%F "$1" 2>&1 | timeout ${DISK_TIMEOUT_SECONDS} grep -Eq "^directory|No such file";`,
+  'then ln -sfT "$1" "$2";',
+  'else rm -f "$2"; echo "the disk of $1 has failed or hangs, so etcd-warden starts without measuring it"; fi',
+];
+
+/** A path that a unit cannot name is left out. The service then reports that it cannot see the disk. */
+export function diskUnitsOf(directories: readonly string[]): { readonly service: string; readonly dropIn: string } {
+  const sources = directories.flatMap((path) => orUndefined(() => word(path)) ?? []);
+  const commands = sources.map((source, index) => ["/bin/sh -c '", ...LINK_SCRIPT, `' sh ${source} ${LINKS}/${index + 1}`].join(' \\\n  '));
+  return {
+    service: fileOf([
+      '[Unit]',
+      "Description=etcd-warden, links etcd's working disks",
+      'StartLimitIntervalSec=0',
+      '',
+      '[Service]',
+      'Type=oneshot',
+      'TimeoutStopSec=1',
+      'SyslogLevel=warning',
+      `ExecStart=/bin/mkdir -p ${LINKS}`,
+      ...commands.map((command) => `ExecStart=-${command.replaceAll('$', () => '$$')}`),
+    ]),
+    dropIn: fileOf([
+      "# The service measures etcd's disks through these directories. It can neither list nor enter them.",
+      ...(sources.length === 0 ? [] : ['[Unit]', `Wants=${DISKS_UNIT}`, `After=${DISKS_UNIT}`, '']),
+      '[Service]',
+      ...sources.map((_, index) => `BindReadOnlyPaths=-${LINKS}/${index + 1}:/run/etcd-warden-disk-${index + 1}:norbind`),
+    ]),
+  };
+}
+
+/** Whether the drop-in binds a disk without a link, as that of 1.6.0 does. */
+export function bindsDiskDirectly(dropIn: string): boolean {
+  return dropIn.split('\n').some((line) => /^BindReadOnlyPaths=./.test(line) && !line.includes(`${LINKS}/`));
+}

@@ -1,0 +1,117 @@
+// @programs debian-root ip
+/** What `init` writes does no harm, and `doctor` leads away from the harmful drop-ins of 1.6.0. */
+import { dirname } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { SHARED } from '../support/nodes/network.ts';
+import { startEtcd } from '../support/nodes/systemd/etcd.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { untilSucceeds } from '../support/nodes/systemd/service.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { buildCommit } from '../support/releases.ts';
+import { temporaryDirectory } from '../support/watchdog.ts';
+
+const RELEASE_1_6 = '7df86024';
+const OLD = `${SHARED}/old/bin/etcd-warden`;
+const DATA = '/var/lib/etcd/default';
+/** Test hosts have no block devices. To systemd, a loop of links is like a failed disk: an error other than ENOENT. */
+const BREAK_DISK = `systemctl stop etcd; mv ${DATA}/member ${DATA}/kept; ln -s member ${DATA}/member`;
+const REPAIR_DISK = `rm ${DATA}/member; mv ${DATA}/kept ${DATA}/member; systemctl start etcd`;
+const DAEMON = '/proc/$(systemctl show --value -p MainPID etcd-warden)';
+const SEES_DISK = `grep -q 'member/snap /run/etcd-warden-disk-1' ${DAEMON}/mountinfo`;
+const START = 'systemctl daemon-reload; systemctl start etcd-warden';
+
+let site: Site;
+beforeAll(async () => {
+  site = await startSite();
+  const old = await buildCommit(RELEASE_1_6, temporaryDirectory('release'));
+  await site.network.copyIn(dirname(dirname(old)), `${SHARED}/old`);
+});
+afterAll(() => site.stop());
+
+async function addHost(name: string): Promise<SystemdHost> {
+  const host = await site.addHost(name);
+  onTestFinished(() => host.powerOff());
+  await site.installProduct(host);
+  await host.sh(`mkdir ${DATA}; mount -t tmpfs -o size=300m,mode=700,uid=$(id -u etcd) disk ${DATA}`);
+  await startEtcd([host]);
+  return host;
+}
+
+async function readWarnings(host: SystemdHost, args: string): Promise<string[]> {
+  const { warnings = [], error } = JSON.parse((await host.attempt(`etcd-warden ${args} --json`)).stdout);
+  expect(error).toBeUndefined();
+  return warnings;
+}
+
+/** Runs the first command of a warning twice. */
+async function follow(host: SystemdHost, warnings: readonly string[], topic: string): Promise<void> {
+  expect(warnings).toContainEqual(expect.stringContaining(topic));
+  const fix = /`([^`]+)`/.exec(warnings.find((warning) => warning.includes(topic))!)![1]!;
+  await host.sh(fix);
+  await host.sh(fix);
+}
+
+test("the daemon starts while etcd's disk fails or hangs, and measures it again after the repair", async () => {
+  const host = await addHost('disk');
+  expect(await host.sh('etcd-warden init --yes')).not.toContain('cannot see the disk');
+  await host.sh(`${START}; ${SEES_DISK}; ${BREAK_DISK}; systemctl kill --signal=KILL etcd-warden`);
+  await untilSucceeds(host, 'systemctl show -p NRestarts etcd-warden | grep -x NRestarts=1 && systemctl is-active etcd-warden');
+  expect(await host.journal('etcd-warden-disks')).toContain(`${DATA}/member/snap has failed`);
+  await host.sh(`${REPAIR_DISK}; systemctl restart etcd-warden; ${SEES_DISK}`);
+
+  await host.write('/usr/local/bin/stat', '#!/bin/sh\nsetsid sleep 1000\n', '755');
+  await host.sh('systemctl restart etcd-warden');
+  expect(await host.succeeds(SEES_DISK)).toBe(false);
+});
+
+test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its harms', async () => {
+  const host = await addHost('upgraded');
+  for (const path of ['/root/a', '/root/pki/b', '/root/c', '/root/.ssh/key']) await host.write(path, 'text', '600');
+  const init = 'init --yes --encrypt --to /root/backups --backup-files /root/a,/root/pki/b,/root/c';
+  await host.sh(`chmod 700 /root; http_proxy=http://user:secret@127.0.0.1:7890 ${OLD} ${init}`);
+  await host.sh(`${START} etcd-warden-backup; ${SEES_DISK}`);
+  const [ofInit, ofDoctor] = [await readWarnings(host, `${init} --dry-run`), await readWarnings(host, 'doctor')];
+  expect(ofInit.join()).toMatch(/proxy of an earlier init.*read all of \/root/);
+  expect([ofInit, ofDoctor].join()).not.toContain('secret');
+
+  for (const topic of ['226/NAMESPACE', 'read all of /root', 'proxy http://127.0.0.1:7890']) await follow(host, ofDoctor, topic);
+  expect(await host.sh(`${SEES_DISK}; ls -A ${DAEMON}/root/root`)).toBe('a\nbackups\nc\npki\n');
+  expect(await host.sh(`cat ${DAEMON}/environ`)).not.toContain('proxy');
+  expect(await readWarnings(host, 'doctor')).toEqual([]);
+  expect((await readWarnings(host, init)).join()).not.toMatch(/proxy|read all of|inside etcd-warden/);
+});
+
+test("doctor's fix also works after the disk has failed under the drop-in of 1.6.0", async () => {
+  const host = await addHost('late');
+  await host.sh(`${OLD} init --yes; ${BREAK_DISK}`);
+  expect(await host.succeeds(START)).toBe(false);
+  await follow(host, await readWarnings(host, 'doctor'), '226/NAMESPACE');
+  await untilSucceeds(host, 'systemctl is-active etcd-warden');
+});
+
+test('init installs the units of a tarball in /opt, with the path of its binary', async () => {
+  const host = await addHost('opt');
+  await host.sh(`
+    rm /etc/systemd/system/etcd-warden* /usr/local/bin/etcd-warden; systemctl daemon-reload
+    mkdir -p /opt/lib/systemd; tar -c -C ${SHARED}/etcd-warden --exclude=./node . | tar -x -C /opt; mv /opt/systemd /opt/lib/systemd/system`);
+  const init = '/opt/bin/etcd-warden init --yes';
+  expect(await host.sh(`${init}; ${init}`)).not.toMatch(/not installed|will not|not probed/);
+  await host.sh(`${START} etcd-warden-backup`);
+});
+
+test('a first secret gets the warning to restart, also without the empty credentials directory that systemd 254 omits', async () => {
+  const host = await addHost('secret');
+  await host.sh(`etcd-warden init --yes; ${START}`);
+  await host.write('/etc/credstore/etcd-warden.notify-webhook-url', 'http://127.0.0.1:8080/', '600');
+  const check = ['unshare', '--mount', 'sh', '-ec', 'mount -t tmpfs none /run/credentials; etcd-warden config check 2>&1'];
+  expect(await host.sh(check)).toContain('lacks the credential notify-webhook-url');
+  await host.sh('systemctl stop etcd-warden');
+  expect(await host.sh(check)).not.toContain('lacks the credential');
+});
+
+test('before systemd 247, init does not advise a drop-in for the path of the binary', async () => {
+  const host = await addHost('old-systemd');
+  await host.write('/usr/local/bin/systemctl', '#!/bin/sh\n[ "$1" = --version ] && echo systemd 239 || exec /bin/systemctl "$@"\n', '755');
+  const output = await host.sh('mkdir -p /opt; mv /usr/local/bin/etcd-warden /opt/; /opt/etcd-warden init --dry-run --json');
+  expect(output).toContain('systemctl edit --full etcd-warden');
+});
