@@ -26,13 +26,27 @@ const FACTS = {
   drills: [],
 } as const;
 
+const generationIdOf = ({ clusterId, history }: Stored): string => `${clusterId} ${history}`;
+
+/** Lists one store. Most commands find it unchanged, and building a catalog is slow. */
+export class CatalogCache<Data extends Stored> {
+  #last: { readonly key: string; readonly catalog: ModelCatalog<Data> } | undefined;
+
+  /** @param stored only grows */
+  list(stored: readonly Data[], isAccepted: (data: Data) => boolean): ModelCatalog<Data> {
+    const key = stored.map(isAccepted).join();
+    if (this.#last?.key !== key) this.#last = { key, catalog: new ModelCatalog(stored, isAccepted) };
+    return this.#last.catalog;
+  }
+}
+
 export class ModelCatalog<Data extends Stored> {
   readonly #catalog: Catalog;
+  readonly #accepted: Data | undefined;
   readonly #dataById = new Map<string | undefined, Data>();
 
   /** @param stored oldest first. The ID of each is `backup-INDEX` */
   constructor(stored: readonly Data[], isAccepted: (data: Data) => boolean) {
-    const generationIdOf = ({ clusterId, history }: Data): string => `${clusterId} ${history}`;
     const listed = stored.map((data, index): Backup => {
       const { clusterId, writes } = data;
       const id = `backup-${index}`;
@@ -50,11 +64,12 @@ export class ModelCatalog<Data extends Stored> {
     const facts = Array.from(new Set(stored.filter(isAccepted).map(generationIdOf)), (lineage) => storedFact({ lineage }));
     const backups = withEmptiedMarked(listed, confirmedIdsOf(listed, facts));
     this.#catalog = catalogOf(backups, facts);
+    this.#accepted = this.#dataById.get(newestAcceptedBackup(this.#catalog)?.id);
   }
 
   /** The backup that guards compare with. */
   accepted(): Data | undefined {
-    return this.#dataById.get(newestAcceptedBackup(this.#catalog)?.id);
+    return this.#accepted;
   }
 
   /** The backup that a recovery uses without a disk and without a named source. */

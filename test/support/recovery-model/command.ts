@@ -12,7 +12,6 @@ import { describe, observe, readSituation, readStore, responds, revisionOf, with
 import { atAddress, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
 import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World, generationOf } from './world.ts';
-import { ModelCatalog } from './catalog.ts';
 
 export const LATEST = '--latest';
 export const OWN_DATA = '--from-data-dir /data';
@@ -51,7 +50,7 @@ interface Planned<P = Plan> {
 function planOn(run: Run, command: Command): Planned {
   const { world, host, recorded } = run;
   const { journal, data } = host;
-  const catalog = new ModelCatalog(run.hasStore ? world.store.backups : [], (each) => world.store.accepted.has(generationOf(each)));
+  const catalog = world.catalogs.list(run.hasStore ? world.store.backups : [], (each) => world.store.accepted.has(generationOf(each)));
   const accepted = catalog.accepted();
   const backup = data === undefined ? catalog.newest() : accepted;
   let source: Data | undefined;

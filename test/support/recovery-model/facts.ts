@@ -25,8 +25,8 @@ export function describe(world: World, viewer: Host, clusterId: string | undefin
     return isPublic(host) || host.isPrivate ? 'listens' : 'stopped';
   };
   const members = seats.map(({ name, learner }) => {
-    const urls = { peerUrls: [peerUrlOf(name)], clientUrls: [clientUrlOf(name)] };
-    return { id: `f${name.slice(1)}`, name, learner, ...urls, state: stateOf(world.host(name)) };
+    const state = stateOf(world.host(name));
+    return { id: `f${name.slice(1)}`, name, learner, peerUrls: [peerUrlOf(name)], clientUrls: [clientUrlOf(name)], state };
   });
   return { clusterId, members };
 }

@@ -69,7 +69,7 @@ class Story {
   /** A message has advised `member replace` for these. */
   readonly #replaceable = new Set<Host>();
   readonly #manual: ManualOperator;
-  readonly #disks = new Set<Data>();
+  #disks: Data[] = [];
 
   constructor(world: World, outcomes: Map<string, number>) {
     this.world = world;
@@ -83,7 +83,7 @@ class Story {
     const action = this.#manual.act();
     if (action === undefined) return;
     this.#count(action);
-    this.#disks.clear();
+    this.#disks = [];
   }
 
   #count(outcome: string): void {
@@ -126,7 +126,7 @@ class Story {
   }
 
   #wipe(host: Host): void {
-    this.#disks.delete(host.data!);
+    this.#disks = this.#disks.filter((data) => data !== host.data);
     host.data = undefined;
   }
 
@@ -246,12 +246,17 @@ class Story {
 
   check(): void {
     const { world } = this;
-    for (const group of world.quorums()) world.commit(group);
-    const writable = world.quorums().map(([first]) => first!.data!.clusterId);
-    if (writable.length > 1 && world.isCovered && !world.isManual) world.fail(`two writable clusters: ${writable.join(' and ')}`);
-    const present = new Set(world.hosts.flatMap(({ data, aside }) => [...aside, ...(data === undefined ? [] : [data])]));
-    if ([...this.#disks].some((data) => !present.has(data))) world.fail('data was deleted');
-    for (const data of present) this.#disks.add(data);
+    const quorums = world.quorums();
+    for (const group of quorums) world.commit(group);
+    if (quorums.length > 1 && world.isCovered && !world.isManual)
+      world.fail(`two writable clusters: ${quorums.map(([first]) => first!.data!.clusterId).join(' and ')}`);
+    const present: Data[] = [];
+    for (const { data, aside } of world.hosts) {
+      if (data !== undefined) present.push(data);
+      for (const each of aside) present.push(each);
+    }
+    if (this.#disks.some((data) => !present.includes(data))) world.fail('data was deleted');
+    this.#disks = present;
   }
 
   /** The operator declares only what is true, and picks any of the advised commands. */

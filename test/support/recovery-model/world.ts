@@ -3,6 +3,7 @@ import type { Claim } from '../../../src/format/claim.ts';
 import type { Succession } from '../../../src/format/succession.ts';
 import type { PastJoin, PastRebuild } from '../../../src/recover/decide/types.ts';
 import type { Random } from '../random.ts';
+import { CatalogCache } from './catalog.ts';
 
 export interface Seat {
   readonly name: string;
@@ -64,6 +65,7 @@ export class World {
   readonly hosts: Host[];
   readonly initial: readonly Seat[];
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
+  readonly catalogs = new CatalogCache<Data>();
   readonly acknowledged: number[] = [];
   /** The revisions that screens have named as given up. */
   readonly shown: { readonly data: Data; readonly after: number; readonly until: number }[] = [];
@@ -130,14 +132,15 @@ export class World {
 
   /** Returns the groups of members that have a quorum, each with its most recent member first. */
   quorums(): Host[][] {
-    const groups = Map.groupBy(this.hosts.filter(isPublic), ({ data, side }) => `${data!.clusterId} ${data!.history} ${side}`);
-    return [...groups.values()].flatMap((group) => {
-      const sorted = group.toSorted((a, b) => b.data!.index - a.data!.index);
-      const { members } = sorted[0]!.data!;
-      const listed = sorted.filter(({ name }) => members.some((seat) => seat.name === name));
-      const voters = members.filter(({ learner }) => !learner);
-      return listed.filter(({ name }) => voters.some((seat) => seat.name === name)).length > voters.length / 2 ? [listed] : [];
-    });
+    // This runs after every move, so it builds no keys for the groups.
+    const groups: Host[][] = [];
+    for (const host of this.hosts) {
+      if (!isPublic(host)) continue;
+      const group = groups.find((each) => arePeers(each[0]!, host));
+      if (group === undefined) groups.push([host]);
+      else group.splice(group.findLastIndex(({ data }) => data!.index >= host.data!.index) + 1, 0, host);
+    }
+    return groups.filter(hasMajority).map(listedIn);
   }
 
   quorumOf(host: Host): Host[] | undefined {
@@ -147,9 +150,13 @@ export class World {
   /** Replicates the data in each quorum, after an optional change. */
   commit(group: readonly Host[], change?: Partial<Data>): void {
     const leader = group[0]!.data!;
-    const { index, writes, members, records } = { ...leader, ...change, index: leader.index + (change === undefined ? 0 : 1) };
+    const { index, writes, members, records } = change === undefined ? leader : { ...leader, ...change, index: leader.index + 1 };
     for (const host of group) {
-      Object.assign(host.data!, { index, writes, members, records });
+      const data = host.data!;
+      data.index = index;
+      data.writes = writes;
+      data.members = members;
+      data.records = records;
       host.hasServed = true;
     }
   }
@@ -167,6 +174,21 @@ export class World {
   kill(host: Host): void {
     host.process = host.claim = undefined;
   }
+}
+
+function arePeers(one: Host, other: Host): boolean {
+  return one.side === other.side && one.data!.clusterId === other.data!.clusterId && one.data!.history === other.data!.history;
+}
+
+function hasMajority(group: readonly Host[]): boolean {
+  let lead = 0;
+  for (const { name, learner } of group[0]!.data!.members) if (!learner) lead += group.some((host) => host.name === name) ? 1 : -1;
+  return lead > 0;
+}
+
+function listedIn(group: readonly Host[]): Host[] {
+  const { members } = group[0]!.data!;
+  return group.filter(({ name }) => members.some((seat) => seat.name === name));
 }
 
 export class Violation extends Error {}

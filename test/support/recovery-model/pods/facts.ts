@@ -4,7 +4,7 @@ import type { Evidence, History, OtherHistory } from '../../../../src/restore/lo
 import type { PodFacts, SetCommand, SetShape, Surroundings, Verdict, Volume } from '../../../../src/recover/decide/pods/types.ts';
 import { Refusal } from '../../../../src/recover/decide/refusal.ts';
 import { type Data, type ModelRun, type Pod, revisionOf, type SetWorld, FIRST_ID } from './world.ts';
-import { ModelCatalog } from '../catalog.ts';
+import type { ModelCatalog } from '../catalog.ts';
 import { findEmptiedQuorum } from '../../../../src/recover/decide/history.ts';
 
 export function shapeOf({ replicas, deletesPvcs, hasGitOps }: SetWorld): SetShape {
@@ -59,8 +59,8 @@ export function readVerdict(world: SetWorld, pod: Pod, command: SetCommand): Ver
 }
 
 /** A plan and a recovery announce their new cluster ID. Nobody accepts another history with the first ID. */
-function catalogOf({ backups }: SetWorld): ModelCatalog<Data> {
-  return new ModelCatalog(backups, ({ clusterId }) => clusterId !== FIRST_ID);
+function catalogOf({ backups, catalogs }: SetWorld): ModelCatalog<Data> {
+  return catalogs.list(backups, ({ clusterId }) => clusterId !== FIRST_ID);
 }
 
 function namedBackupOf(world: SetWorld, named: string): Data | undefined {

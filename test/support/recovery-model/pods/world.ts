@@ -2,6 +2,7 @@
 import type { Claim } from '../../../../src/format/claim.ts';
 import type { PastPodRun } from '../../../../src/recover/decide/pods/types.ts';
 import type { Random } from '../../random.ts';
+import { CatalogCache } from '../catalog.ts';
 import { Violation } from '../world.ts';
 
 export const FIRST_ID = 'c00000000000';
@@ -36,6 +37,7 @@ export interface ModelRun extends PastPodRun {
 export class SetWorld {
   readonly random: Random;
   readonly pods: Pod[];
+  readonly catalogs = new CatalogCache<Data>();
   readonly backups: Data[] = [];
   /** Of recoveries of the same cluster elsewhere, until an operator ends them. */
   rivals: Claim[] = [];
