@@ -162,6 +162,25 @@ test('the first host can be undone after a joined one that had no quorum to leav
   await untilWritten(victim, b, 'the old cluster');
 });
 
+test('after an undo without the store, another host does not recover beside the cluster that runs again', async () => {
+  const victim = await startVictim(site, ['m1', 'm2'], '3.6');
+  const [a, b] = victim.hosts;
+  const from = ['--from', `${bucket.address}-m`];
+  await backUp(a, from[1]);
+  await b.sh(`systemctl stop etcd; rm -r ${DATA}/member`);
+  await recover(a, from, bucket);
+  await recover(a, ['--latest', ...from], bucket);
+  expect(await recover(a, ['--undo', '--lost', 'm2', '--dry-run'])).toContain('whether m2 has other writes, because it is declared lost');
+  await warden(a, ['recover', '--yes', '--undo']);
+  await untilWritten(victim, a, 'after the undo');
+  const refusal = await recover(b, from, { ...bucket, code: 14 });
+  expect(refusal).toContain(`runs on ${a.address} and may accept writes`);
+  const [accept] = /etcd-warden accept-cluster [^`]+/.exec(refusal)!;
+  await a.sh([...accept.split(' '), ...from], bucket);
+  await recover(b, from, bucket);
+  expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['m1', 'm2'], 'after the undo']);
+});
+
 test('a learner whose only voter is off is diagnosed, and recovered only after a declaration', async () => {
   const victim = await startVictim(site, ['l1'], '3.6');
   const { etcd } = victim;

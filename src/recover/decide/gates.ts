@@ -5,7 +5,7 @@ import { command } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf } from './members.ts';
 import { hasChangedHost, hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import { isDeclaredLost, rivalRefusal, rivalsOf } from './rivals.ts';
+import { isDeclaredLost, isLeftRunning, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
 import type { Observation, OldMember, PastJoin, PastRebuild, PastRun } from './types.ts';
 
 export type Gate =
@@ -75,8 +75,11 @@ export function findSecondQuorum(observed: Observation, run: PastRun, { lost, jo
     return secondQuorumRefusal('remove force-new-cluster from its settings, then run the same command again');
   if (!couldRegainQuorum(observed, lost)) return undefined;
 
-  const rival = rivalsOf(observed, run.successor).find((each) => !isDeclaredLost(each, lost));
-  if (rival?.kind === 'predecessor' || rival?.kind === 'unidentified') return secondQuorumRefusal(rivalRefusal(rival).hint);
+  // An operator who has chosen the old cluster may start it while the other one still runs.
+  const isGivenUp = (each: Rival): boolean => isLeftRunning(each) && isOverruled(observed, each.clusterId);
+  const rival = rivalsOf(observed, run.successor).find((each) => !isDeclaredLost(each, lost) && !isGivenUp(each));
+  const cannotBeJoined = rival !== undefined && rival.kind !== 'successor' && rival.kind !== 'claim';
+  if (cannotBeJoined) return secondQuorumRefusal(rivalRefusal(rival).hint);
   const successor = observed.running.find(({ clusterId }) => clusterId === run.successor && !isOverruled(observed, clusterId));
   if (successor !== undefined) return secondQuorumRefusal(undoOrJoinHint(hostOf(successor.endpoint)));
   if (rival !== undefined) {

@@ -89,6 +89,11 @@ export function waitedInVainHint(endpoint: string): string {
   return `run \`etcd-warden recover\` on ${hostOf(endpoint)}, unless it is still working there`;
 }
 
+/** A member that was joining is alone only after `--force-new-cluster`. It then has its own writes, under the same cluster ID. */
+export function listsOnly(name: string, members: readonly { readonly name: string }[]): boolean {
+  return members.length === 1 && members[0]?.name === name;
+}
+
 export interface Joiner {
   readonly name: string;
   readonly peerUrls: readonly string[];

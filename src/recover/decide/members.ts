@@ -121,7 +121,7 @@ export function isDeclared(member: OldMember, lost: readonly string[]): boolean 
   return lost.includes(member.name) || spellingsOf(member).some((word) => isNamedIn(lost, word));
 }
 
-function wordsOf(text: string): string[] {
+export function wordsOf(text: string): string[] {
   return text.split(/[\s,;，、]+/).filter(Boolean);
 }
 

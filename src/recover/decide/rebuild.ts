@@ -18,7 +18,17 @@ import {
 import { hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
-import type { Facts, Gather, GatheredFacts, OldCluster, OldMember, PastRebuild, RebuildDecision, SituationFacts } from './types.ts';
+import type {
+  Facts,
+  Gather,
+  GatheredFacts,
+  HostFacts,
+  OldCluster,
+  OldMember,
+  PastRebuild,
+  RebuildDecision,
+  SituationFacts,
+} from './types.ts';
 import { memberText } from '../../util/names.ts';
 import type { RecoveryStepName } from './step-names.ts';
 
@@ -50,7 +60,7 @@ export function decideRebuild(
     clusters,
     quorum: quorum.state,
     running: membersToAwait(clusters, toldToStop),
-    undeclared: mustBeDeclared(clusters, [...command.survivors, ...toldToStop]),
+    undeclared: mustBeDeclared(withoutDoubtfulSeat(clusters, host), [...command.survivors, ...toldToStop]),
     startMaySuffice: lostRivals.length === 0 && isOnlyStopped(facts),
     again: [],
   };
@@ -126,6 +136,16 @@ function findDoubt({ host, history }: Facts, situation: SituationFacts, quorum: 
 function toldToStopEarlier({ journal }: Facts, { clusterId }: OldCluster): readonly string[] {
   if (journal?.mode !== 'rebuild' || journal.state !== 'running') return [];
   return ownClusterOf(journal.rebuild).clusterId === clusterId ? journal.rebuild.running : [];
+}
+
+/**
+ * Without data and without a response, the member list is that of a backup or of the settings. This host may have left
+ * the cluster since, so the others may need only the majority of a smaller one.
+ */
+function withoutDoubtfulSeat(clusters: readonly OldCluster[], { hasData, isPod }: HostFacts): readonly OldCluster[] {
+  const isListReported = othersOf(clusters).some(({ state }) => state === 'responds');
+  if (hasData || isPod === true || isListReported) return clusters;
+  return clusters.map(({ clusterId, members }) => ({ clusterId, members: members.filter(({ state }) => state !== 'self') }));
 }
 
 function membersToAwait(clusters: readonly OldCluster[], toldToStop: readonly string[]): string[] {

@@ -6,7 +6,7 @@ import { effectiveRunOf, hasNamedSource, isHalfway, overtakenRefusal, RECORD_STE
 import { decideRebuild, decideResume, resumeAsConfirmed } from './rebuild.ts';
 import { Refusal } from './refusal.ts';
 import { decideRepair } from './repair.ts';
-import { firstPerCluster, isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
+import { firstPerCluster, isDeclaredLost, isLeftRunning, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
 import type {
   Command,
   Facts,
@@ -33,7 +33,7 @@ export function decideRecovery(facts: Facts): Outcome {
 
   if (situation === undefined) return { action: 'gather', fact: 'situation' };
   const quorum = quorumOf(situation, command.lost);
-  const rivals = rivalsAround(situation);
+  const rivals = rivalsAround(situation).filter((rival) => host.isPod !== true || !isLeftRunning(rival));
 
   // The first rule that applies decides. A rebuild is the last resort.
   return (

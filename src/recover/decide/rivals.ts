@@ -11,8 +11,10 @@ export interface Rival {
   /**
    * `successor`: a record names it. `claim`: it is about to start, or did. `unidentified`: it runs at the address of an
    * old member, and its records cannot be read. `predecessor`: the recovery that replaced it was undone or overruled.
+   * `superseded`: it runs at the address of an old member, although the records say that it was replaced.
+   * `recovered`: it runs there, and comes from a recovery that no record in force relates to this host.
    */
-  readonly kind: 'successor' | 'claim' | 'unidentified' | 'predecessor';
+  readonly kind: 'successor' | 'claim' | 'unidentified' | 'predecessor' | 'superseded' | 'recovered';
   readonly host: string;
   readonly time: string | undefined;
   /** The rival responds, so no operator can declare it lost. */
@@ -35,8 +37,9 @@ interface Family {
  *
  * 1. The succession records show that it runs in place of a cluster of this host.
  * 2. It was declared lost, and responds again.
- * 3. Another recovery has claimed a cluster of the family, and is about to start it.
+ * 3. Another recovery is about to start it, and has claimed a cluster of the family, or runs on the host of an old member.
  * 4. It runs at the address of an old member, and its records cannot be read.
+ * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
  * again during the steps, because a rival may appear after the confirmation.
@@ -50,7 +53,7 @@ export function rivalsOf(observed: Observation, successor?: string): Rival[] {
     ...supersedingRivals(observed, family),
     ...returnedRivals(observed, family),
     ...claimingRivals(observed, family, successor),
-    ...unidentifiedRivals(observed, family),
+    ...rivalsAtOldAddresses(observed, family),
   ]);
 }
 
@@ -92,9 +95,12 @@ function returnedRivals(observed: Observation, family: Family): Rival[] {
 
 /** A claim counts while its process responds. One that is only stored counts until its outcome is known. Live rivals come first. */
 function claimingRivals(observed: Observation, family: Family, ownSuccessor: string | undefined): Rival[] {
+  // While no cluster responds, the records that relate an old member's recovery to this host may be out of reach.
+  const isRelated = ({ predecessors, isLive, clientUrl }: Observation['claims'][number]): boolean =>
+    predecessors.some((id) => family.ids.has(id)) || (isLive && isOldAddress(clientUrl, observed.clusters));
   return observed.claims
     .filter((claim) => claim.successor !== ownSuccessor)
-    .filter((claim) => claim.predecessors.some((id) => family.ids.has(id)))
+    .filter(isRelated)
     .filter((claim) => claim.isLive || !isOutcomeKnown(claim.successor, family))
     .map((claim): Rival => ({
       clusterId: claim.successor,
@@ -113,13 +119,26 @@ function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean
   return wasBuilt || wasSuperseded || ownIds.includes(clusterId);
 }
 
-/** Such a cluster may be unrelated. Nothing shows that, so the operator has to stop it during the recovery. */
-function unidentifiedRivals({ clusters, running }: Observation, { ownIds }: Family): Rival[] {
-  const oldAddresses = othersOf(clusters).flatMap(({ clientUrls }) => clientUrls);
+/**
+ * An unidentified cluster may be unrelated. Nothing shows that, so the operator has to stop it during the recovery.
+ * A superseded one may be in use again, because an undo that reached no store leaves the records as they were.
+ */
+function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family): Rival[] {
   return running
-    .filter(({ endpoint }) => oldAddresses.includes(endpoint))
-    .filter(({ clusterId, isIdentified }) => !isIdentified && !ownIds.includes(clusterId))
-    .map(({ clusterId, endpoint }) => ({ clusterId, kind: 'unidentified', host: hostOf(endpoint), time: undefined, isLive: true }));
+    .filter(({ clusterId, endpoint }) => !family.ownIds.includes(clusterId) && isOldAddress(endpoint, clusters))
+    .flatMap(({ clusterId, endpoint, isIdentified }): Rival[] => {
+      const kind = isIdentified ? relationOf(clusterId, family) : 'unidentified';
+      return kind === undefined ? [] : [{ clusterId, kind, host: hostOf(endpoint), time: undefined, isLive: true }];
+    });
+}
+
+/** @returns undefined for an unrelated cluster, such as that of a reinstalled host */
+function relationOf(clusterId: string, { ids, records }: Family): Rival['kind'] | undefined {
+  const isRecovered = records.some(({ successor }) => successor === clusterId);
+  if (!isRecovered && !ids.has(clusterId)) return undefined;
+  const isUndone = records.some(({ successor, withdrawn }) => successor === clusterId && withdrawn === true);
+  const canBeAccepted = !isUndone && supersededBy(records, clusterId) !== undefined;
+  return canBeAccepted ? 'superseded' : 'recovered';
 }
 
 /** Adds what the refusal says about a rival: how it is related, and where and when it was recovered. */
@@ -140,8 +159,17 @@ function recordedRivalOf(clusterId: string, { running, claims }: Observation, { 
   };
 }
 
+function isOldAddress(clientUrl: string, clusters: Observation['clusters']): boolean {
+  return othersOf(clusters).some(({ clientUrls }) => clientUrls.includes(clientUrl));
+}
+
 function responds(clusterId: string, { running }: Observation): boolean {
   return running.some((each) => each.clusterId === clusterId);
+}
+
+/** Whether it is a rival only by running at an old member's address. In a StatefulSet, the recovery stops that pod anyway. */
+export function isLeftRunning({ kind }: Rival): boolean {
+  return kind === 'superseded' || kind === 'recovered';
 }
 
 export function firstPerCluster(rivals: readonly Rival[]): Rival[] {
@@ -176,6 +204,19 @@ export function rivalRefusal({ clusterId, kind, host, time, isLive }: Rival, may
       'rival',
       `cluster ${clusterId} runs on ${host}, and may have superseded this one: its records cannot be read from here`,
       `if it was recovered there, run ${join}. If it is unrelated, stop its etcd until this command has finished`,
+    );
+  const giveUp = `To give it up, stop etcd on ${host}, then run the same command again`;
+  if (kind === 'recovered')
+    return new Refusal(
+      'rival',
+      `cluster ${clusterId} of another recovery runs on ${host}, and may accept writes`,
+      `to keep it, make this host its member: use \`etcd-warden member replace\` with its --endpoints, and --peer-urls. ${giveUp}`,
+    );
+  if (kind === 'superseded')
+    return new Refusal(
+      'rival',
+      `cluster ${clusterId} runs on ${host} and may accept writes, although a recovery has superseded it`,
+      `to keep it, for example after an undo, run \`${command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId)}\` on ${host}. ${giveUp}`,
     );
   const found =
     kind === 'claim'

@@ -1,5 +1,6 @@
 /** Decides `recover --undo`. */
 import { supersededBy } from '../../format/succession.ts';
+import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import {
@@ -10,15 +11,19 @@ import {
   locationOf,
   majorityOf,
   mustBeDeclared,
+  othersOf,
   ownClusterOf,
   quorumOf,
+  wordsOf,
 } from './members.ts';
 import { isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import type { Facts, Gather, HostFacts, NothingToDo, Observation, PastRebuild, PastRun, UndoDecision } from './types.ts';
+import type { Facts, Gather, HostFacts, NothingToDo, Observation, OldCluster, PastRebuild, PastRun, UndoDecision } from './types.ts';
 import { memberText } from '../../util/names.ts';
 
 const GO_BACK = 'go back with a backup instead: `etcd-warden list`';
+/** Leading zeros are not printed. */
+const CLUSTER_ID = /^[\da-f]{12,16}$/i;
 const UNDO: UndoDecision = { action: 'undo', cluster: undefined, undeclared: [], endsQuorum: false, again: [] };
 
 type Outcome = Gather | Refusal | UndoDecision | NothingToDo;
@@ -75,7 +80,7 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
   return new Refusal(
     'successor-in-use',
     `the new cluster has ${plural(running.length, 'another running member', 'other running members')}: ${running.map(({ name }) => name).join(', ')}`,
-    `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that was added in another way leaves with \`etcd-warden member remove\``,
+    `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that has nothing to undo leaves with \`etcd-warden member remove\`; without a quorum, stop its etcd`,
   );
 }
 
@@ -103,4 +108,15 @@ function decideLeave(observed: Observation, lost: readonly string[]): Refusal | 
     `cluster ${cluster.clusterId} would lose its quorum without this host, because ${names.join(', ')} cannot be reached`,
     `start ${names.join(', ')} first. To end that cluster anyway, add ${commandOf('--lost', names.join(','))}`,
   );
+}
+
+/**
+ * Returns the hosts and clusters that `--lost` gives up. A recovery there may have accepted writes, even if this host
+ * never joined it. The account of a rebuild lists the members of its new cluster already.
+ */
+export function givenUpByUndo(run: PastRun, cluster: OldCluster | undefined, lost: readonly string[]): Pick<History, 'kind' | 'name'>[] {
+  const listed = run.mode === 'rebuild' && cluster !== undefined ? othersOf([cluster]) : [];
+  return [...new Set(lost.flatMap(wordsOf))]
+    .filter((name) => !listed.some((member) => isDeclared(member, [name])))
+    .map((name) => ({ kind: CLUSTER_ID.test(name) ? 'cluster' : 'member', name }));
 }

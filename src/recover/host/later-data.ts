@@ -3,16 +3,26 @@ import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
+import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
 import type { RecoverContext } from '../context.ts';
+import { listsOnly } from '../decide/join.ts';
 import { withRecords } from '../history.ts';
 import type { SavedJournal } from '../journal.ts';
 import { locateOldData } from './old-data.ts';
 
 /** Returns the data in the member's directory if it is neither the old data nor that of the run's cluster. */
 export async function readForeignData(journal: SavedJournal, { signal }: RecoverContext): Promise<DataCopy[]> {
-  return (await identifyContent(journal)) === 'foreign' ? [await readDiskCopy(journal.member, signal)] : [];
+  const content = await identifyContent(journal);
+  const isDetached = content === 'new' && journal.mode === 'join' && (await isOnlyMember(journal, signal));
+  return content === 'foreign' || isDetached ? [await readDiskCopy(journal.member, signal)] : [];
+}
+
+async function isOnlyMember({ member }: SavedJournal, signal: AbortSignal): Promise<boolean> {
+  const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
+  signal.throwIfAborted();
+  return listsOnly(member.name, disk?.summary.members ?? []);
 }
 
 /** Returns what is given up if a run is taken back that has not opened its member to clients. */

@@ -8,6 +8,7 @@ import { compareCopies, readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, endingAt, readDiskCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
 import { isWholeDisk } from '../../restore/loss/source.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
+import { givenUpByUndo } from '../decide/undo.ts';
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
@@ -33,7 +34,7 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
   if (decision.keepsData === true) journal.keepsData = true;
   const endsCluster = cluster !== undefined && journal.keepsData !== true;
   const written = journal.mode === 'rebuild' && endsCluster ? await readWritten(journal, context) : undefined;
-  const loss = await readUndoLoss(host, journal, { cluster, written });
+  const loss = await readUndoLoss(host, journal, { cluster, written, lost });
   const steps = undoSteps(journal, { lost, cluster, recorded: readings.recorded });
   return {
     written,
@@ -53,24 +54,25 @@ export async function readWaysFurtherBack({ member, journal }: HostRun): Promise
   return waysFurtherBack(await readAttempts(member), journal);
 }
 
-type Successor = Pick<UndoDecision, 'cluster'> & Pick<PreparedUndo, 'written'>;
+type Successor = Pick<UndoDecision, 'cluster'> & Pick<PreparedUndo, 'written'> & Pick<Command, 'lost'>;
 
 /** The old data of this host is kept. */
-async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, written }: Successor): Promise<LossAccount> {
+async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, written, lost }: Successor): Promise<LossAccount> {
   const { signal } = host.context;
   const { member } = journal;
-  if (journal.keepsData === true) return readAccount(await readDiskCopy(member, signal), [], signal);
+  const declared = givenUpByUndo(journal, cluster, lost).map(({ kind, name }) => unreadableCopy(kind, name, 'it is declared lost'));
+  if (journal.keepsData === true) return readAccount(await readDiskCopy(member, signal), declared, signal);
   const kept = member.hasData ? await readDiskCopy((await locateOldData(journal)) ?? member, signal) : emptyCopy(member.dataDir);
-  if (!mayBeInUse(journal)) return readAccount(kept, await readUnexpectedData(journal, host.context), signal);
+  if (!mayBeInUse(journal)) return readAccount(kept, [...(await readUnexpectedData(journal, host.context)), ...declared], signal);
   const newData = await readNewData(host, journal);
   if (journal.mode === 'join') {
     const remainsIn = `cluster ${journal.successor} as long as it runs, and in the data that is moved aside`;
-    return readAccount(kept, [withHistory(newData, { remainsIn })], signal);
+    return readAccount(kept, [withHistory(newData, { remainsIn }), ...declared], signal);
   }
 
   const absent = othersOf(cluster === undefined ? [] : [cluster]);
   const others = absent.map((other) => unreadableCopy('member', locationOf(other), 'it does not respond as a member of the new cluster'));
-  others.push(...sourceBeyondOldData(journal, newData), ...(await readStoredBeyond(newData, host)));
+  others.push(...declared, ...sourceBeyondOldData(journal, newData), ...(await readStoredBeyond(newData, host)));
   const sinceRecovery = writesSinceRecovery(journal, newData, written);
   return accountOf(kept.history, [sinceRecovery, ...(await compareCopies(kept, others, signal))], writtenOmissionsOf(written?.keys));
 }

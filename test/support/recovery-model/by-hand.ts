@@ -4,7 +4,7 @@ import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.
 import { responds } from './facts.ts';
 import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
-import { type Data, generationOf, type Host, type World } from './world.ts';
+import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
 /** With its default flags, etcdutl gives every cluster this ID. */
 const DEFAULT_CLUSTER_ID = 'cd';
@@ -93,7 +93,7 @@ function startOn(world: World, host: Host, data: Data | undefined): void {
 }
 
 /** Keeps the cluster of this host: with `--cluster-id` if it is superseded, else as a new generation. */
-function acceptCluster(world: World, host: Host): boolean {
+export function acceptCluster(world: World, host: Host): boolean {
   const { data } = host;
   if (data === undefined || !host.reachesStore || world.quorumOf(host) === undefined) return false;
   const responding = world.hosts.filter((each) => responds(host, each));
@@ -116,6 +116,18 @@ function acceptCluster(world: World, host: Host): boolean {
   world.store.records.push(...chosen);
   for (const [id, successor] of world.successors) successor.isEnded ||= losers.includes(id);
   return true;
+}
+
+/** The members that have nothing to undo leave the cluster of this host, so that its undo can go on. */
+export function removeOthers(world: World, host: Host): void {
+  const clusterId = host.journal?.successor;
+  for (const other of world.hosts.filter((each) => each !== host && isPublic(each) && each.data!.clusterId === clusterId)) {
+    if (other.journal !== undefined && other.journal.state !== 'undone') continue;
+    const group = world.quorumOf(other);
+    if (group !== undefined) world.commit(group, { members: other.data!.members.filter(({ name }) => name !== other.name) });
+    other.isStopped = true;
+    world.note(`${host.name}# member remove ${other.name}`);
+  }
 }
 
 /**

@@ -8,8 +8,9 @@ import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
 import { hasStoppedHost, mayBeInUse, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
 import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecision } from '../../../src/recover/decide/types.ts';
-import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn } from './facts.ts';
-import { atAddress, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
+import { givenUpByUndo } from '../../../src/recover/decide/undo.ts';
+import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn, withPeersIdentified } from './facts.ts';
+import { atAddress, declaredLost, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
 import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World, generationOf } from './world.ts';
 
@@ -27,7 +28,15 @@ export interface Operator {
 export function* runCommand(world: World, host: Host, command: Command, operator: Operator): Generator<void, void> {
   const stored = readStore(world, host);
   const recorded = { ...stored, successions: [...stored.successions, ...withdrawnOn(host)] };
-  const run: Run = { world, host, lost: command.lost, hasStore: host.reachesStore, recorded, print: (text) => operator.print(text) };
+  const run: Run = {
+    world,
+    host,
+    mode: command.mode,
+    lost: command.lost,
+    hasStore: host.reachesStore,
+    recorded,
+    print: (text) => operator.print(text),
+  };
   try {
     const { plan, facts, source } = planOn(run, command);
     world.note(`${host.name}: ${plan.action}`);
@@ -67,7 +76,8 @@ function planOn(run: Run, command: Command): Planned {
       const joined = journal!.mode === 'join' ? [journal!.joining.host] : [];
       const holders = [host, ...joined.map((name) => world.host(name)).filter((each) => responds(host, each))];
       const members = holders.find((each) => each.data?.clusterId === journal!.successor)?.data!.members ?? [];
-      return observe(world, host, [describe(world, host, journal!.successor, members)], recorded, joined);
+      const observed = observe(world, host, [describe(world, host, journal!.successor, members)], recorded, joined);
+      return { ...observed, clusters: observed.clusters.map((cluster) => withPeersIdentified(world, cluster)) };
     },
     history(facts) {
       const other = others(facts).find((each) => data !== undefined && each.data!.history !== data.history);
@@ -197,10 +207,15 @@ function showRebuild({ world, host, hasStore }: Run, { source, old, successor, r
   if (source !== old) showLaterWrites(world, source, seen);
 }
 
-function showUndo({ world, host, hasStore }: Run, journal: ModelJournal, cluster: OldCluster | undefined): void {
-  if (!mayBeInUse(journal)) return showAccount(world, journal.old, host.data === journal.old ? [] : onDisk(host));
+function showUndo({ world, host, hasStore, lost }: Run, journal: ModelJournal, cluster: OldCluster | undefined): void {
+  const declared = givenUpByUndo(journal, cluster, lost).map(({ name }) => declaredLost(world, name));
+  if (!mayBeInUse(journal)) return showAccount(world, journal.old, [...(host.data === journal.old ? [] : onDisk(host)), ...declared]);
   const others = othersOf(cluster === undefined ? [] : [cluster]).map(({ name }) => atAddress(world, host, name));
-  showAccount(world, journal.old, [...onDisk(host), ...(journal.mode === 'join' ? [] : [...others, ...inStore(world, hasStore)])]);
+  showAccount(world, journal.old, [
+    ...onDisk(host),
+    ...declared,
+    ...(journal.mode === 'join' ? [] : [...others, ...inStore(world, hasStore)]),
+  ]);
 }
 
 /** Whatever serves with the ID of the old cluster has to stop, even if no member list has it. */
@@ -242,9 +257,15 @@ function wouldEndQuorum(world: World, host: Host): boolean {
   return isVoter && staying.filter(({ name }) => group!.includes(world.host(name))).length <= staying.length / 2;
 }
 
+/** In the undo of a join, the ID of the joined cluster only permits this member to stop. The other members keep running. */
+export function declaredOffBy({ journal }: Host, { mode, lost }: Pick<Command, 'mode' | 'lost'>): readonly string[] {
+  const leavesCluster = mode === 'undo' && journal?.mode === 'join';
+  return leavesCluster ? lost.filter((word) => word !== journal.successor) : lost;
+}
+
 /** @returns the names of the declared members */
 function declare(
-  { world, lost }: Run,
+  { world, host, mode, lost }: Run,
   needed: readonly OldMember[],
   clusters: readonly OldCluster[],
   operator: Operator,
@@ -254,12 +275,12 @@ function declare(
   const members = resolveLost(known, clusters, isResumed);
   const refusal = findUndeclared(needed, members);
   if (refusal !== undefined) throw refusal;
-  const hosts = lost.flatMap((word) =>
+  const hosts = declaredOffBy(host, { mode, lost }).flatMap((word) =>
     world.hosts.filter((each) => each.name === word || each.data?.clusterId === word || each.journal?.successor === word),
   );
   for (const each of hosts.filter(({ isDead }) => !isDead)) {
     const { state } = members.find(({ name }) => name === each.name) ?? {};
-    if (!operator.isHonest) world.isCovered = false;
+    if (!operator.isHonest) world.endGuarantee('false declaration');
     else if (state === 'stopped' && each.journal?.mode !== 'rebuild' && each.journal?.successor === undefined && each.process === undefined)
       Object.assign(each, { onlyJoins: true, isStopped: true });
     else {

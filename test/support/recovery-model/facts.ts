@@ -31,6 +31,12 @@ export function describe(world: World, viewer: Host, clusterId: string | undefin
   return { clusterId, members };
 }
 
+/** An undo also asks the peer ports for their cluster IDs. */
+export function withPeersIdentified(world: World, { clusterId, members }: OldCluster): OldCluster {
+  const isReplaced = ({ name, state }: OldMember): boolean => state === 'listens' && world.host(name).data?.clusterId !== clusterId;
+  return { clusterId, members: members.map((member) => (isReplaced(member) ? { ...member, state: 'replaced' } : member)) };
+}
+
 /** @param also the names of further hosts that are queried */
 export function observe(world: World, viewer: Host, known: readonly OldCluster[], recorded: Recorded, also: string[] = []): Observation {
   const clusters = known.map(({ clusterId, members }) => describe(world, viewer, clusterId, members));
@@ -56,6 +62,14 @@ export function revisionOf({ writes }: Data): bigint {
   return BigInt(writes.length + 1);
 }
 
+/** If the cluster of its data is silent, `recover` takes a working cluster that lists this host for its own. */
+function findDisplacing(world: World, viewer: Host, successions: readonly Succession[]): Data | undefined {
+  const isCurrent = ({ clusterId }: Data): boolean => supersededBy(successions, clusterId) === undefined;
+  if (viewer.data === undefined || viewer.data.members.length < 2 || !isCurrent(viewer.data)) return undefined;
+  const working = world.quorums().flatMap(([leader]) => (responds(viewer, leader!) ? leader!.data! : []));
+  return working.find((data) => isCurrent(data) && data.members.some(({ name }) => name === viewer.name));
+}
+
 /** @param backup the newest accepted backup; `newest` need not be accepted */
 export function readSituation(
   world: World,
@@ -70,7 +84,8 @@ export function readSituation(
   const running = responding.find((host) =>
     data === undefined ? supersededBy(successions, host.data!.clusterId) === undefined : host.data!.clusterId === data.clusterId,
   )?.data;
-  const { clusterId, members = world.initial } = running ?? data ?? newest ?? {};
+  const displacing = running === undefined ? findDisplacing(world, viewer, successions) : undefined;
+  const { clusterId, members = world.initial } = running ?? displacing ?? data ?? newest ?? {};
   const configured = world.initial.map(({ name }) => name);
   const observed = observe(world, viewer, [describe(world, viewer, clusterId, members)], recorded, configured);
   const revisions = responding.flatMap((host) => (host.data!.clusterId === clusterId ? [revisionOf(host.data!)] : []));
@@ -82,6 +97,7 @@ export function readSituation(
     (backup.clusterId !== clusterId || isBehind(backup));
   const unlisted = world.initial.filter(({ name }) => members.every((seat) => seat.name !== name));
   const differs = data !== undefined && backup?.clusterId === data.clusterId && backup.history !== data.history;
+  const own = data && { revision: revisionOf(data), isIntact: true, differsFromBackup: differs ? 'its records differ' : undefined };
   return {
     ...observed,
     stored: isUnexplained
@@ -92,7 +108,8 @@ export function readSituation(
           isRestored: false,
         }
       : undefined,
-    own: data && { revision: revisionOf(data), isIntact: true, differsFromBackup: differs ? 'its records differ' : undefined },
+    own: displacing === undefined ? own : undefined,
+    displaced: displacing && data && { clusterId: data.clusterId, revision: revisionOf(data) },
     twins: describe(world, viewer, clusterId, unlisted).members.filter(({ state }) => state === 'responds'),
     reported,
     runsOnDeletedFiles: false,

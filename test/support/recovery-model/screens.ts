@@ -14,6 +14,8 @@ export interface Seen {
   readonly data: readonly Data[];
   readonly isReadable: boolean;
   readonly isWritable?: boolean;
+  /** The lost disks of a host that does not respond. */
+  readonly destroyed?: readonly Data[];
 }
 
 export function onDisk(host: Host, data = host.data): Seen[] {
@@ -37,8 +39,18 @@ export function onDisks(host: Host, old: Data | undefined, keptCluster?: string)
 
 export function atAddress(world: World, viewer: Host, name: string): Seen {
   const host = world.host(name);
-  if (!responds(viewer, host)) return { kind: 'member', name, data: disksOf(host), isReadable: false };
+  if (!responds(viewer, host)) return silentHost(host);
   return { kind: 'member', name, data: [host.data!], isReadable: true, isWritable: world.quorumOf(host) !== undefined };
+}
+
+function silentHost(host: Host): Seen {
+  return { kind: 'member', name: host.name, data: disksOf(host), isReadable: false, destroyed: host.destroyed };
+}
+
+/** @param word a value of `--lost` */
+export function declaredLost(world: World, word: string): Seen {
+  const host = world.hosts.find(({ name }) => name === word);
+  return host === undefined ? silentCluster(world, word) : silentHost(host);
 }
 
 export function silentCluster(world: World, clusterId: string): Seen {
@@ -76,9 +88,10 @@ export function showAccount(world: World, kept: Data | undefined, seen: readonly
   });
   const { givenUp } = accountOf({ kind: 'disk', name: 'the kept data', revision: String(revision) }, others);
   for (const { name, after, until, message } of givenUp) {
-    const { data, isWritable = false } = seen.find((each) => each.name === name)!;
+    const { data, isWritable = false, destroyed = [] } = seen.find((each) => each.name === name)!;
     const range = { after: Number(after ?? 0), until: isWritable ? Infinity : Number(until ?? Infinity) };
     world.shown.push(...data.map((each) => ({ data: each, ...range })));
+    for (const disk of destroyed) world.doubted.add(disk);
     world.note(`  lost: ${message}`);
   }
 }
@@ -109,8 +122,13 @@ export function checkLosses(world: World, final: Data): void {
   // What an operator or a rollback has destroyed without a trace, no command can report.
   const traces = [...world.hosts.filter(({ isDead }) => !isDead).flatMap(disksOf), ...world.store.backups];
   const owed = world.isTampered ? traces.flatMap(({ writes }) => writes) : world.acknowledged;
-  const missing = owed.find((write) => !accounted.has(write));
-  if (missing !== undefined) world.fail(`write ${missing} is lost, and no screen said so`);
+  for (const missing of owed.filter((write) => !accounted.has(write))) {
+    // If every copy of a write is destroyed, a screen can only name a host that may have had it.
+    const hasIt = ({ writes }: Data): boolean => writes.includes(missing);
+    const isUnknowable = !traces.some(hasIt) && [...world.doubted].some(hasIt);
+    if (!isUnknowable) world.fail(`write ${missing} is lost, and no screen said so`);
+    world.limits.add('destroyed writes');
+  }
 }
 
 function disksOf({ data, aside }: Host): Data[] {

@@ -4,8 +4,8 @@ import { mergeSuccessions, supersededBy } from '../../../src/format/succession.t
 import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
-import { ManualOperator, settle } from './by-hand.ts';
-import { LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
+import { acceptCluster, ManualOperator, removeOthers, settle } from './by-hand.ts';
+import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
 import { checkLosses, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
 import { type Data, type Host, isPublic, World } from './world.ts';
@@ -15,6 +15,22 @@ const ADVICE_ROUNDS = 400;
 /** Manual work can leave clusters that nothing relates to each other, so the advice need not unite them. */
 const MANUAL_ADVICE_ROUNDS = 40;
 const PLAIN: Command = { mode: 'recover', named: '', lost: [], survivors: [] };
+
+const FAULTS = [
+  'loses power',
+  'is lost',
+  'boots',
+  'reboots',
+  'kills recover',
+  'changes sides',
+  'reconnects all',
+  'toggles the store',
+  'loses its disk',
+  'sees the others emptied',
+] as const;
+const WEIGHTED_FAULTS = FAULTS.flatMap((each) => (each === 'is lost' ? [each] : [each, each]));
+
+export type Fault = (typeof FAULTS)[number] | 'stops etcd';
 
 interface Typed {
   readonly host: Host;
@@ -42,6 +58,7 @@ export function simulate(seed: number, outcomes: Map<string, number>): void {
   }
   if (story.world.isCovered) story.followAdvice();
   if (story.world.isCovered) story.checkEnd();
+  for (const limit of story.world.limits) story.count(`limit: ${limit}`);
 }
 
 function* replaceMember(world: World, host: Host, other: Host): Generator<void, void> {
@@ -59,7 +76,15 @@ function sourcesIn(text: string): string[] {
   return [...[LATEST, OWN_DATA].filter((named) => text.includes(named)), ...(text.match(/backup-\d+/g) ?? [])];
 }
 
-class Story {
+/** @param args what follows `etcd-warden recover` */
+export function parseCommand(args: string): Command {
+  const joinHost = /--join (\S+)/.exec(args)?.[1];
+  const mode: CommandMode = joinHost === undefined ? { mode: args.includes('--undo') ? 'undo' : 'recover' } : { mode: 'join', joinHost };
+  const lost = /--lost (\S+)/.exec(args)?.[1]?.split(',') ?? [];
+  return { ...PLAIN, ...mode, named: sourcesIn(args)[0] ?? '', lost };
+}
+
+export class Story {
   readonly world: World;
   readonly #outcomes: Map<string, number>;
   readonly #isHonest: boolean;
@@ -68,6 +93,8 @@ class Story {
   readonly #typed = new Map<Host, Command>();
   /** A message has advised `member replace` for these. */
   readonly #replaceable = new Set<Host>();
+  /** The last hint, which may ask for more than `recover`. */
+  #hint: { readonly host: Host; readonly text: string } | undefined;
   readonly #manual: ManualOperator;
   #disks: Data[] = [];
 
@@ -75,18 +102,18 @@ class Story {
     this.world = world;
     this.#outcomes = outcomes;
     this.#isHonest = world.chance(75);
-    this.#write();
+    this.write();
     this.#manual = new ManualOperator(world);
   }
 
   workByHand(): void {
     const action = this.#manual.act();
     if (action === undefined) return;
-    this.#count(action);
+    this.count(action);
     this.#disks = [];
   }
 
-  #count(outcome: string): void {
+  count(outcome: string): void {
     this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1);
   }
 
@@ -98,14 +125,19 @@ class Story {
     if (leader === undefined || world.hosts.some((host) => !host.isDead && !final.includes(host))) return;
     if (!settle(world, leader)) return;
     checkLosses(world, leader.data!);
-    this.#count(world.isManual ? 'final cluster after manual work' : 'final cluster');
+    this.count(world.isManual ? 'final cluster after manual work' : 'final cluster');
   }
 
   causeFault(): void {
     const { world } = this;
     const host = world.pick(world.hosts.filter(({ isDead }) => !isDead));
-    if (host === undefined) return;
-    const faults: Record<string, () => void> = {
+    if (host !== undefined) this.suffer(host, world.pick(WEIGHTED_FAULTS)!);
+  }
+
+  suffer(host: Host, fault: Fault): void {
+    const { world } = this;
+    const faults: Record<Fault, () => void> = {
+      'stops etcd': () => void (host.isStopped = true),
       'loses power': () => world.powerOff(host),
       'is lost': () => world.bury(host),
       boots: () => void (host.isUp = true),
@@ -120,13 +152,13 @@ class Story {
       'loses its disk': () => void (host.journal === undefined && host.process === undefined && this.#wipe(host)),
       'sees the others emptied': () => this.#emptyMajority(host),
     };
-    const name = world.pick(Object.keys(faults).flatMap((each) => (each === 'is lost' ? [each] : [each, each])))!;
-    world.note(`${host.name} ${name}`);
-    faults[name]!();
+    world.note(`${host.name} ${fault}`);
+    faults[fault]();
   }
 
   #wipe(host: Host): void {
     this.#disks = this.#disks.filter((data) => data !== host.data);
+    if (host.data !== undefined) host.destroyed.push(host.data);
     host.data = undefined;
   }
 
@@ -151,7 +183,7 @@ class Story {
   typeSomething(): void {
     const { world } = this;
     const advised = world.chance(60) ? world.pick(this.#advice) : undefined;
-    if (advised !== undefined) return this.#type(advised);
+    if (advised !== undefined) return this.type(advised);
     const host = world.pick(world.hosts)!;
     const others = world.hosts.filter((each) => each !== host);
     const unreachable = others.filter((each) => !each.isUp || each.side !== host.side).map(({ name }) => name);
@@ -168,12 +200,11 @@ class Story {
         .map(({ name }): Command => ({ ...PLAIN, mode: 'join', joinHost: name })),
     ];
     if (world.chance(10) && host.journal === undefined && isPublic(host) && others.some(({ journal }) => journal?.state === 'running')) {
-      world.note(`${host.name}: systemctl stop etcd`);
-      host.isStopped = true;
-    } else this.#type({ host, command: world.pick(commands)! });
+      this.suffer(host, 'stops etcd');
+    } else this.type({ host, command: world.pick(commands)! });
   }
 
-  #type({ host, command }: Typed, isHonest = this.#isHonest): void {
+  type({ host, command }: Typed, isHonest = this.#isHonest): void {
     const { world } = this;
     if (!host.isUp || host.process !== undefined || (host.onlyJoins && command.mode !== 'join')) return;
     const joinHost = command.mode === 'join' ? command.joinHost : undefined;
@@ -188,21 +219,18 @@ class Story {
         const all = [...this.#advice.slice(-6), ...this.#commandsIn(text, { host, command })];
         this.#advice = [...new Map(all.map((each) => [JSON.stringify([each.host.name, each.command]), each])).values()];
         if (text.includes('member replace')) this.#replaceable.add(host);
+        this.#hint = { host, text };
       },
-      count: (outcome) => this.#count(outcome),
+      count: (outcome) => this.count(outcome),
     };
     host.process = runCommand(world, host, command, operator);
-    this.#advance(host);
+    this.advance(host);
   }
 
   /** Reads a hint as an operator would: commands in backquotes, the host after them, and flags to add. */
   #commandsIn(text: string, { host, command }: Typed): Typed[] {
     const spelled = Array.from(text.matchAll(/`etcd-warden recover([^`]*)`(?: on (n\d))?/g), ([, args = '', where]): Typed => {
-      const joinHost = /--join (\S+)/.exec(args)?.[1];
-      const mode: CommandMode =
-        joinHost === undefined ? { mode: args.includes('--undo') ? 'undo' : 'recover' } : { mode: 'join', joinHost };
-      const named = sourcesIn(args)[0] ?? '';
-      return { host: where === undefined ? host : this.world.host(where), command: { ...PLAIN, ...mode, named } };
+      return { host: where === undefined ? host : this.world.host(where), command: parseCommand(args) };
     });
     const added = [
       ...Array.from(text.matchAll(/add --lost ([\w,]*\w)/g), ([, names]) => ({ lost: [...command.lost, ...names!.split(',')] })),
@@ -212,7 +240,7 @@ class Story {
     return [...spelled, ...added.map((flags) => ({ host, command: { ...command, ...flags } }))];
   }
 
-  #advance(host: Host): void {
+  advance(host: Host): void {
     if (host.process?.next().done === true) this.world.kill(host);
     if (isPublic(host) && host.journal?.mode === 'join' && host.data!.clusterId === host.journal.successor) host.onlyJoins = false;
     for (const group of this.world.quorums()) this.world.commit(group);
@@ -221,12 +249,12 @@ class Story {
   letTimePass(): void {
     const { world } = this;
     const host = world.pick(world.hosts.filter(({ process }) => process !== undefined));
-    if (host !== undefined) this.#advance(host);
-    if (world.chance(20)) this.#write();
+    if (host !== undefined) this.advance(host);
+    if (world.chance(20)) this.write();
   }
 
   /** The daemon backs up the cluster that continues the backups. After a rollback, a manual restore or an empty start, it opens a generation. */
-  #write(): void {
+  write(): void {
     const { world } = this;
     for (const group of world.quorums()) {
       const write = world.next();
@@ -248,8 +276,7 @@ class Story {
     const { world } = this;
     const quorums = world.quorums();
     for (const group of quorums) world.commit(group);
-    if (quorums.length > 1 && world.isCovered && !world.isManual)
-      world.fail(`two writable clusters: ${quorums.map(([first]) => first!.data!.clusterId).join(' and ')}`);
+    if (quorums.length > 1) this.#checkWritable(quorums.map(([first]) => first!.data!.clusterId));
     const present: Data[] = [];
     for (const { data, aside } of world.hosts) {
       if (data !== undefined) present.push(data);
@@ -259,13 +286,48 @@ class Story {
     this.#disks = present;
   }
 
+  #checkWritable(clusterIds: readonly string[]): void {
+    const { world } = this;
+    if (!world.isCovered || world.isManual) return;
+    const [other, ...more] = clusterIds.filter((id) => !world.unawareOfUndo.has(id));
+    if (other !== 'c0' || more.length > 0 || clusterIds.length > 2) world.fail(`two writable clusters: ${clusterIds.join(' and ')}`);
+    world.endGuarantee('unconnected hosts');
+  }
+
+  endFaults(): void {
+    this.world.note('the faults end');
+    this.#hint = undefined;
+    for (const host of this.world.hosts) if (!host.isDead) Object.assign(host, { isUp: true, side: 0, reachesStore: true });
+    this.check();
+  }
+
+  /** @returns whether `member replace` was advised for this host, and can run */
+  replace(host: Host): boolean {
+    const { world } = this;
+    const [other] = world.quorums()[0] ?? [];
+    if (other === undefined || !this.#replaceable.delete(host) || world.quorumOf(host) !== undefined) return false;
+    Object.assign(host, { journal: undefined, process: replaceMember(world, host, other) });
+    return true;
+  }
+
+  /** Takes the advice to stop etcd, to accept a cluster, or to remove members. */
+  followHint(): void {
+    const { world } = this;
+    if (this.#hint === undefined) return;
+    const { host, text } = this.#hint;
+    this.#hint = undefined;
+    if (text.includes('member remove') && host.journal?.state === 'undoing') removeOthers(world, host);
+    const name = /stop etcd on (n\d)/.exec(text)?.[1];
+    if (name === undefined) return;
+    if (world.chance(50)) this.suffer(world.host(name), 'stops etcd');
+    else if (text.includes('accept-cluster') && acceptCluster(world, world.host(name))) world.note(`${name}# accept-cluster`);
+  }
+
   /** The operator declares only what is true, and picks any of the advised commands. */
   followAdvice(): void {
     const { world } = this;
-    world.note('the faults end');
+    this.endFaults();
     const alive = (): Host[] => world.hosts.filter(({ isDead }) => !isDead);
-    for (const host of alive()) Object.assign(host, { isUp: true, side: 0, reachesStore: true });
-    this.check();
     const hasData = (): boolean =>
       world.store.backups.length > 0 || alive().some(({ data, journal }) => (data ?? journal?.old) !== undefined);
     const outsiders = (): Host[] =>
@@ -277,17 +339,17 @@ class Story {
       for (const host of world.hosts) host.onlyJoins = false;
       const advised = world.chance(70) ? this.#advice.splice(world.random.below(this.#advice.length || 1), 1)[0] : undefined;
       const next = advised ?? { host: world.pick(outsiders())!, command: PLAIN };
+      const declared = declaredOffBy(next.host, next.command);
       const declaresRunning = world.hosts.some(
-        (host) => isPublic(host) && next.command.lost.some((word) => [host.name, host.data!.clusterId].includes(word)),
+        (host) => isPublic(host) && declared.some((word) => [host.name, host.data!.clusterId].includes(word)),
       );
-      const [other] = world.quorums()[0] ?? [];
       // The operator presses Ctrl-C first.
-      if (world.chance(50)) world.kill(next.host);
-      if (other !== undefined && this.#replaceable.delete(next.host) && world.quorumOf(next.host) === undefined) {
-        Object.assign(next.host, { journal: undefined, process: replaceMember(world, next.host, other) });
-      } else if (!declaresRunning) this.#type(next, true);
+      if (world.chance(50) && next.host.process !== undefined) this.suffer(next.host, 'kills recover');
+      const isReplacing = this.replace(next.host);
+      if (!isReplacing && !declaresRunning) this.type(next, true);
+      this.followHint();
       for (let move = 0; move < 20 && world.hosts.some(({ process }) => process !== undefined); move++) {
-        for (const host of world.hosts.filter(({ process }) => process !== undefined)) this.#advance(host);
+        for (const host of world.hosts.filter(({ process }) => process !== undefined)) this.advance(host);
         this.check();
       }
     }

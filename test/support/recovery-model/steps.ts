@@ -3,11 +3,11 @@ import { WardenError } from '../../../src/errors.ts';
 import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
-import { targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
+import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
 import { othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
-import type { Target } from '../../../src/recover/decide/types.ts';
+import type { Command, Target } from '../../../src/recover/decide/types.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { onDisks, showAccount } from './screens.ts';
@@ -30,6 +30,7 @@ type Work = Generator<void, void>;
 export interface Run {
   readonly world: World;
   readonly host: Host;
+  readonly mode: Command['mode'];
   readonly lost: readonly string[];
   /** The store could be listed when the command started. */
   readonly hasStore: boolean;
@@ -53,7 +54,7 @@ export function* runStep(name: StepName, journal: ModelJournal, run: Run): Work 
   if (name === 'stop-etcd' || name === 'undo-stop-etcd') {
     Object.assign(host, { isHeld: true, isPrivate: false, hasServed: false });
     const successor = journal.mode === 'rebuild' && name === 'undo-stop-etcd' ? world.successors.get(journal.successor ?? '') : undefined;
-    if (successor !== undefined) successor.isEnded = true;
+    if (successor !== undefined) successor.isEnded = successor.isUndone = true;
   } else if (name === 'undo-restore') {
     if (host.data !== journal.old) replaceData(host, journal.old);
   } else if (name === 'undo-start-etcd') startOld(journal, run);
@@ -207,8 +208,12 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
     if ((isSeen && (isRelated || !world.isManual)) || (reachedStore && other.reachedStore && isRelated))
       world.fail(`${host.name} starts a successor, although it can see ${id}`);
     world.note(`nothing connects ${host.name} with ${id}`);
-    world.isCovered = false;
+    world.endGuarantee('unconnected hosts');
   }
+  const undone = superseded.filter((id) => world.undone.has(id));
+  const isUndoStored = reachedStore && world.store.records.some((each) => each.withdrawn === true && undone.includes(each.successor));
+  const seesFirstCluster = superseded.includes('c0') || asked.some((each) => responds(host, each) && each.data!.clusterId === 'c0');
+  if (undone.length > 0 && !isUndoStored && !seesFirstCluster) world.unawareOfUndo.add(successor!);
   world.successors.set(successor!, { host, reachedStore, isEnded: false });
 }
 
@@ -236,7 +241,8 @@ function* runJoinStep(name: StepName, journal: Exclude<ModelJournal, ModelRebuil
     if (target.kind !== 'successor') continue;
     if (name === 'wait') return;
     if (world.quorumOf(there) === undefined) break;
-    showAccount(world, there.data, onDisks(host, journal.old, journal.successor));
+    const isDetached = listsOnly(host.name, host.data?.members ?? []);
+    showAccount(world, there.data, onDisks(host, journal.old, isDetached ? undefined : journal.successor));
     journal.successor = there.data!.clusterId;
     return yield* addAndPromote(run, there);
   }
@@ -273,7 +279,16 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
     const isKnown = observed.running.some(({ clusterId }) => clusterId === id) || journal.successor === id || other.host === there;
     if (other.isEnded || isKnown || recorded.claims.some(({ successor }) => successor === id)) continue;
     world.note(`nothing connects ${host.name} with ${id}`);
-    world.isCovered = false;
+    world.endGuarantee('unconnected hosts');
   }
+  if (journal.mode === 'rebuild' && journal.mayHaveServed === true) reviveCluster(world, journal, journal.old);
   start(host);
+}
+
+/** The store shows that the old cluster counts again only if the undo has reached it. */
+function reviveCluster(world: World, { successor, owesStores }: ModelRebuild, { clusterId }: Data): void {
+  if (clusterId === 'c0') world.undone.add(successor);
+  const ended = world.successors.get(clusterId);
+  if (ended?.isEnded !== true || ended.isUndone === true) return;
+  world.successors.set(clusterId, { ...ended, isEnded: false, reachedStore: ended.reachedStore && owesStores !== true });
 }

@@ -40,6 +40,8 @@ export interface Host {
   reachesStore: boolean;
   data: Data | undefined;
   aside: Data[];
+  /** What its lost disks had. No command can read that. */
+  readonly destroyed: Data[];
   /** `recover` keeps the unit stopped. */
   isHeld: boolean;
   /** An operator has stopped the unit, and nothing but `recover` starts it. */
@@ -58,7 +60,11 @@ export interface Successor {
   readonly host: Host;
   readonly reachedStore: boolean;
   isEnded: boolean;
+  /** Its own recovery was undone, so the undo of a later one does not make it count again. */
+  isUndone?: boolean;
 }
+
+export type Limit = 'false declaration' | 'unconnected hosts' | 'destroyed writes';
 
 export class World {
   readonly random: Random;
@@ -69,12 +75,20 @@ export class World {
   readonly acknowledged: number[] = [];
   /** The revisions that screens have named as given up. */
   readonly shown: { readonly data: Data; readonly after: number; readonly until: number }[] = [];
+  /** The lost disks of the hosts of which a screen has said that their writes are unknown. */
+  readonly doubted = new Set<Data>();
+  /** The limits of docs/recovery.md that this story has met. */
+  readonly limits = new Set<Limit>();
   /** Something other than `recover` has begun a new history. */
   isTampered = false;
   /** An operator has worked by hand, which can delete data, and start a second cluster. */
   isManual = false;
   /** The clusters that a recovery has started. */
   readonly successors = new Map<string, Successor>();
+  /** The recoveries whose undo has started a member of the first cluster again. */
+  readonly undone = new Set<string | undefined>();
+  /** The successors of such a recovery, if neither the store nor a member showed its undo. */
+  readonly unawareOfUndo = new Set<string>();
   /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
   isCovered = true;
   readonly trace: string[] = [];
@@ -91,6 +105,7 @@ export class World {
       reachesStore: true,
       data: { clusterId: 'c0', history: 0, index: 1, writes: [], members: seats, records: [] },
       aside: [],
+      destroyed: [],
       isHeld: false,
       isStopped: false,
       onlyJoins: false,
@@ -124,6 +139,12 @@ export class World {
 
   note(text: string): void {
     this.trace.push(text);
+  }
+
+  /** No command can keep its promises from here on. */
+  endGuarantee(limit: Limit): void {
+    if (this.isCovered) this.limits.add(limit);
+    this.isCovered = false;
   }
 
   fail(rule: string): never {

@@ -2,7 +2,7 @@
 import { evaluateOthers } from '../gates.ts';
 import { lostCluster } from '../members.ts';
 import { Refusal } from '../refusal.ts';
-import { isDeclaredLost, rivalRefusal, rivalsOf } from '../rivals.ts';
+import { isDeclaredLost, isLeftRunning, rivalRefusal, rivalsOf } from '../rivals.ts';
 import type { Observation, OldCluster } from '../types.ts';
 import type { PastPodRun } from './types.ts';
 
@@ -11,7 +11,7 @@ import type { PastPodRun } from './types.ts';
  * @returns the clusters of the run, and the rivals that are declared lost. It supersedes them too, so that their return is noticed
  */
 export function settleRivals(observed: Observation, run: PastPodRun, lost: readonly string[]): OldCluster[] | Refusal {
-  const rivals = rivalsOf(observed, run.successor);
+  const rivals = rivalsOf(observed, run.successor).filter((each) => !isLeftRunning(each));
   const rival = rivals.find((each) => !isDeclaredLost(each, lost));
   if (rival === undefined) return [...run.rebuild.clusters, ...rivals.map(lostCluster)];
   const { clusterId } = rival;

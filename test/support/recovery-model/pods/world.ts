@@ -121,7 +121,9 @@ export class SetWorld {
 
   /** Returns the writes in the data directories of the pods. */
   presentWrites(): Set<number> {
-    return new Set(this.pods.flatMap(({ data }) => data?.writes ?? []));
+    const writes = new Set<number>();
+    for (const data of new Set(this.pods.map((pod) => pod.data))) for (const write of data?.writes ?? []) writes.add(write);
+    return writes;
   }
 
   /** Keeps the old data on the volume. */
