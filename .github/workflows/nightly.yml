@@ -50,3 +50,16 @@ jobs:
         with:
           init-shell: none
       - run: npm run test:all -- --fail-on-flaky ${{ matrix.part }}
+
+  simulation:
+    name: simulation of recover
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: node:24-bookworm
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      # Each run has a million seeds of its own, and a rerun repeats them. Seeds have 32 bits. The model needs no etcd.
+      - run: node tools/setup.cjs unit --then tools/soak/main.ts --recover --minutes 20 --seed $(( (GITHUB_RUN_NUMBER % 4000 + 10) * 1000000 ))
