@@ -133,7 +133,9 @@ test('three members return to the original data after a killed join, a restore, 
   await restoreAll(victim, source);
 
   await recoverAll(source);
-  for (const peer of peers) await recover(peer, ['--undo'], { code: 3 });
+  await recover(victim.hosts[1], ['--undo']);
+  // A second old member would have a quorum beside the new cluster.
+  await recover(victim.hosts[2], ['--undo'], { code: 3 });
   await recover(host, ['--undo', ...STORE]);
   for (const peer of peers) await recover(peer, ['--undo']);
   expect(await victim.read(host, 'key')).toBe('saved');
