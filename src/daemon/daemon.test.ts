@@ -81,7 +81,7 @@ describe('the daemon', () => {
         startLeadership: (cluster, _logger, onChange) => {
           campaigns.push(`+${cluster.name}`);
           onChange({ role: 'leader' });
-          return async () => Promise.resolve(void campaigns.push(`-${cluster.name}`));
+          return { yieldToStandby: () => undefined, resign: async () => Promise.resolve(void campaigns.push(`-${cluster.name}`)) };
         },
         electionCounter: undefined,
         assess: undefined,

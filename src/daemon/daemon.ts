@@ -235,6 +235,8 @@ class Daemon {
     const found = byKey(conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending }));
     const conditions = withHost([...found.values()], this.#host, this.#config);
     this.#notifications.update({ conditions, roles, isCheckedByStandby, isUnchecked: this.#uncheckedIn(statuses) });
+    // Only now does the notifier know the latest failure.
+    for (const { cluster } of configured) this.#scheduler.get(cluster)?.yieldIfFailing(() => this.#notifications.unsentOf(cluster));
   }
 
   /** Runs for each scrape, so that the alerts match /readyz even while the scheduler is stuck. */

@@ -40,8 +40,10 @@ export function withHost(conditions: readonly Condition[], host: Host, config: P
     const isOfDirectory = code in BACKUP_FINDINGS && hasDirectoryStore(cluster, config);
     const isLocal = condition.isLocal === true || HOST_CODES.has(code) || (isOfDirectory && DIRECTORY_CODES.has(code));
     const canDiffer = isLocal || isOfDirectory || cluster === undefined || code in CERTIFICATE_FINDINGS;
-    if (!canDiffer) return condition;
-    return { ...condition, text: `on ${host.label}: ${text}`, ...(host.isStable && { host: host.label }), ...(isLocal && { isLocal }) };
+    const named = { ...condition, text: `on ${host.label}: ${text}` };
+    // A backup of any host resolves this problem. The operator must still learn which host has failed.
+    if (!canDiffer) return code === 'backup-failed' ? named : condition;
+    return { ...named, ...(host.isStable && { host: host.label }), ...(isLocal && { isLocal }) };
   });
 }
 

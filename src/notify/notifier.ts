@@ -15,7 +15,7 @@ import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './f
 import { ALERT_TTL_MS } from './payloads.ts';
 import { retryAfterOf, TransientFailure } from './retry.ts';
 import type { send } from './send.ts';
-import type { Condition, IsUnchecked, Notice } from './types.ts';
+import type { Condition, IsUnchecked, Notice, UnsentProblems } from './types.ts';
 
 export interface NotifierPorts {
   readonly clock: { now(): number; monotonicMs(): number };
@@ -51,6 +51,8 @@ const RESOLUTION_REPEAT_MS = 5 * 60_000;
 const RESOLUTION_INTERVAL_MS = 60_000;
 /** Problems that often clear automatically must last this many times longer before they are reported. */
 const TRANSIENT_DELAY_FACTOR = 60;
+/** After this many failures in a row, nothing waits for a receiver. The network of this host may be the cause. */
+const MAX_AWAITED_FAILURES = 3;
 
 /** Times are monotonic, except `sinceMs`. */
 interface Problem {
@@ -134,6 +136,14 @@ export class Notifier {
     const ordered = [...current.keys()].map((key) => [key, this.#problems.get(key)!] as const);
     this.#problems = new Map([...ordered, ...this.#problems]);
     for (const state of this.#receivers.values()) if (!state.busy && atMs >= state.notBeforeMs) void this.#notify(state, atMs);
+  }
+
+  unsentOf(cluster: string): UnsentProblems {
+    const awaited = [...this.#receivers.values()].filter(({ failures }) => failures < MAX_AWAITED_FAILURES);
+    const current = this.#situation.conditions.filter((condition) => condition.cluster === cluster);
+    const unsent = current.filter((condition) => awaited.some(({ sent }) => !sent.has(keyOf(condition))));
+    if (unsent.length === 0) return 'none';
+    return unsent.every(({ transient }) => transient === true) ? 'transient' : 'prompt';
   }
 
   #isActiveFor(cluster: string | undefined): boolean {

@@ -43,3 +43,6 @@ export interface Notice extends Condition {
   /** How long Alertmanager keeps the alert firing unless it is sent again. The default suits the daemon. */
   readonly ttlMs?: number;
 }
+
+/** The problems of a cluster that a receiver still has to get. `transient`: only those that wait for the long delay. */
+export type UnsentProblems = 'none' | 'transient' | 'prompt';

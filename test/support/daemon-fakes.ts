@@ -8,7 +8,7 @@ import type { ClusterContext } from '../../src/daemon/cluster/context.ts';
 import { ClusterController, type ClusterStatus } from '../../src/daemon/cluster/controller.ts';
 import { JobQueue } from '../../src/daemon/jobs/queue.ts';
 import type { JobRequest, JobResult, JobKind } from '../../src/daemon/jobs/registry.ts';
-import type { ElectionState, LeadershipState } from '../../src/daemon/cluster/leader-election.ts';
+import { type ElectionState, type LeadershipState, NO_CANDIDACY } from '../../src/daemon/cluster/leader-election.ts';
 import type { BackupInventory } from '../../src/backup/inventory/inventory.ts';
 import { WardenError } from '../../src/errors.ts';
 import type { Logger } from '../../src/telemetry/logger.ts';
@@ -177,7 +177,7 @@ export async function runCluster(
     startLeadership: (_cluster, _logger, onChange) => {
       lead = onChange;
       if (options.elected !== false) onChange({ role: 'leader' });
-      return () => Promise.resolve();
+      return NO_CANDIDACY;
     },
     observe: () => {
       probes += 1;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterConfig, Config, Receiver } from '../../src/config/types.ts';
-import type { ElectionState } from '../../src/daemon/cluster/leader-election.ts';
+import { type ElectionState, NO_CANDIDACY } from '../../src/daemon/cluster/leader-election.ts';
 import { type DaemonPorts, runDaemon } from '../../src/daemon/daemon.ts';
 import type { JobRequest } from '../../src/daemon/jobs/registry.ts';
 import { WardenError } from '../../src/errors.ts';
@@ -64,7 +64,7 @@ export async function simulateDaemon({
       startLeadership: (_cluster, _logger, onChange) => {
         onRole = onChange;
         onChange(current);
-        return () => Promise.resolve();
+        return NO_CANDIDACY;
       },
       fetchFiringAlerts: () => Promise.resolve([]),
       readQuota: () => Promise.resolve({ memberId: undefined }),

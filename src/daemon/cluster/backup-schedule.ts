@@ -49,6 +49,7 @@ const DEADLINE_MARGIN_SHARE = 0.25;
 const UNSCHEDULED_TIMEOUT_MS = 60 * 60_000;
 /** On shutdown, the daemon waits this long for the heartbeat of the last backup. */
 const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = 3_000;
+const MAX_FAILURE_TIMES = 10;
 
 interface ActiveBackup {
   readonly job: Submitted<'backup'>;
@@ -78,6 +79,7 @@ export class BackupSchedule {
   #reloaded = new AbortController();
   #lastSuccessMs: number | undefined;
   #failures = 0;
+  #failureTimesMs: readonly number[] = [];
   #lastError: JobFailure | undefined;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
@@ -115,8 +117,7 @@ export class BackupSchedule {
     this.#slots = slotsOf(schedule);
     const cluster = config.name;
     if (!config.backup.enabled) {
-      this.#failures = 0;
-      this.#lastError = undefined;
+      this.#clearFailures();
       return;
     }
     metrics.set('etcd_warden_backup_max_age_seconds', { cluster }, maxAgeMs / 1000);
@@ -177,6 +178,11 @@ export class BackupSchedule {
 
   get lastSuccessMs(): number | undefined {
     return this.#lastSuccessMs;
+  }
+
+  /** When the latest consecutive attempts failed, oldest first. */
+  get failureTimesMs(): readonly number[] {
+    return this.#failureTimesMs;
   }
 
   status(): ScheduleStatus {
@@ -306,13 +312,20 @@ export class BackupSchedule {
   /** A standby makes no further attempt, so a later backup of the active daemon ends its failure. */
   #forgetSupersededFailure(nowMs: number): void {
     const { postBackupTasks, metrics } = this.#context;
-    const newestMs = postBackupTasks.stored.newestComplete?.timeMs;
+    const { inventory, newestComplete } = postBackupTasks.stored;
+    // One copy is enough, because the active daemon cannot fill a directory on this host.
+    const newestMs = (inventory?.newestVerified ?? newestComplete)?.timeMs;
     if (this.#lastError === undefined || newestMs === undefined) return;
     const isBackedUpSince = newestMs > this.#lastError.atMs && newestMs <= nowMs;
     if (!isBackedUpSince) return;
-    this.#failures = 0;
-    this.#lastError = undefined;
+    this.#clearFailures();
     metrics.set('etcd_warden_backup_consecutive_failures', { cluster: this.#config.name }, 0);
+  }
+
+  #clearFailures(): void {
+    this.#failures = 0;
+    this.#failureTimesMs = [];
+    this.#lastError = undefined;
   }
 
   #handleFailure(error: WardenError): void {
@@ -327,7 +340,10 @@ export class BackupSchedule {
     // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
     // backup age raises one.
     const isPostponed = error.code === 'locked';
-    if (!isPostponed) this.#failures += 1;
+    if (!isPostponed) {
+      this.#failures += 1;
+      this.#failureTimesMs = [...this.#failureTimesMs, clock.now()].slice(-MAX_FAILURE_TIMES);
+    }
     this.#lastError = failureAt(clock.now(), error);
     recordFailure(metrics, this.#config.name, error, this.#failures);
     if (isPostponed) logger.warn({ error }, 'the backup was not taken, because another process holds the lock');
@@ -337,8 +353,7 @@ export class BackupSchedule {
   #handleSuccess(result: BackupResult): void {
     const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
     const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, warnings } = result;
-    this.#failures = 0;
-    this.#lastError = undefined;
+    this.#clearFailures();
     this.#lastSuccessMs = clock.now();
     this.#saveAttempt(undefined);
     recordBackup(metrics, this.#config.name, result);

@@ -6,6 +6,7 @@ import { asError } from '../../errors.ts';
 import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
+import type { UnsentProblems } from '../../notify/types.ts';
 import { BackupSchedule, type ScheduleStatus } from './backup-schedule.ts';
 import type { StoredBackups } from './post-backup/stored-backups.ts';
 import { PostBackupTasks } from './post-backup/tasks.ts';
@@ -13,10 +14,18 @@ import type { ClusterContext } from './context.ts';
 import { DrillSchedule, type DrillStatus } from './drill-schedule.ts';
 import type { ElectionCounter } from '../raft-election-counter.ts';
 import { DoctorSchedule } from './doctor-schedule.ts';
+import { Handover } from './handover.ts';
 import { BACKUP_METRICS } from './job-metrics.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { LeaderChanges, leaderHistoryFile, type LeaderCounts } from './raft-leader-changes.ts';
-import { type ElectionState, isActive, type LeadershipState, type StartLeadership } from './leader-election.ts';
+import {
+  type Candidacy,
+  type ElectionState,
+  isActive,
+  type LeadershipState,
+  NO_CANDIDACY,
+  type StartLeadership,
+} from './leader-election.ts';
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import type { ReadQuota } from './quota-cache.ts';
@@ -72,6 +81,7 @@ export class ClusterController {
   readonly #postBackupTasks: PostBackupTasks;
   readonly #schedule: BackupSchedule;
   readonly #repair: Repair;
+  readonly #handover: Handover;
   readonly #verification: VerificationSchedule;
   readonly #drills: DrillSchedule;
   readonly #recording: RecorderSupervisor;
@@ -88,7 +98,7 @@ export class ClusterController {
   #loadedFile: Pick<DaemonSettings, 'file' | 'digest'> = { file: undefined, digest: undefined };
   #publishSettings: ((settings: DaemonSettings) => void) | undefined;
   #leadership: LeadershipState | undefined;
-  #resign: () => Promise<void> = () => Promise.resolve();
+  #candidacy: Candidacy = NO_CANDIDACY;
 
   constructor(config: ClusterConfig, stateDir: string, ports: ControllerPorts, storeIds?: StoreIds) {
     const { name } = config;
@@ -110,6 +120,14 @@ export class ClusterController {
       onNoSpace: () => void this.observe(),
     });
     this.#repair = new Repair(config, { ...context, postBackupTasks: this.#postBackupTasks, schedule: this.#schedule });
+    this.#handover = new Handover(name, {
+      ...context,
+      postBackupTasks: this.#postBackupTasks,
+      schedule: this.#schedule,
+      observation: () => this.#observer.observation,
+      recordsChanges: () => this.#config.changes.keepMs !== undefined,
+      yieldToStandby: () => this.#candidacy.yieldToStandby(),
+    });
     this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
     this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name, storeIds) });
     this.#recording = new RecorderSupervisor(config, context, {
@@ -178,7 +196,7 @@ export class ClusterController {
   async configure(config: ClusterConfig, { storesChanged = false, settingsChanged = true } = {}): Promise<void> {
     const accessChanged = accessKey(config) !== accessKey(this.#config);
     const backupsSwitched = config.backup.enabled !== this.#config.backup.enabled;
-    if (accessChanged) await this.#resign();
+    if (accessChanged) await this.resign();
     if (backupsSwitched) this.#hadBackups = !config.backup.enabled;
     this.#config = config;
     const parts = [
@@ -325,9 +343,13 @@ export class ClusterController {
     };
   }
 
+  yieldIfFailing(unsent: () => UnsentProblems): void {
+    this.#handover.yieldIfFailing(unsent);
+  }
+
   /** Lets a standby take over immediately. */
   async resign(): Promise<void> {
-    await this.#resign();
+    await this.#candidacy.resign();
   }
 
   /** Starts no new work, and waits for the running jobs. */
@@ -357,7 +379,8 @@ export class ClusterController {
       this.#publishSettings = publish;
       publish(this.#settings);
     };
-    this.#resign = startLeadership(this.#config, logger, (state) => this.#setRole(state), followSettings);
+    const beforeTakeover = (signal: AbortSignal): Promise<void> => this.#handover.beforeTakeover(signal);
+    this.#candidacy = startLeadership(this.#config, logger, (state) => this.#setRole(state), followSettings, beforeTakeover);
   }
 
   get #settings(): DaemonSettings {
@@ -370,6 +393,7 @@ export class ClusterController {
     const cluster = this.#config.name;
     // While this daemon was a standby, the active daemon took backups.
     if (isActive(state) && !isActive(this.#leadership)) this.#postBackupTasks.requireInventory();
+    if (state.role === 'leader') this.#handover.onElected();
     this.#leadership = state;
     metrics.set('etcd_warden_leader', { cluster }, isActive(state) ? 1 : 0);
     metrics.set('etcd_warden_coordinated', { cluster }, state.role === 'alone' ? 0 : 1);

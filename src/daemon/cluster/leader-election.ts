@@ -4,7 +4,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import type { Coordination } from '../../etcd/coordination/coordination.ts';
 import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
-import type { Leadership as Elected } from '../../etcd/coordination/leader-election.ts';
+import type { BeforeTakeover, Campaign, Leadership as Elected } from '../../etcd/coordination/leader-election.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
@@ -26,7 +26,13 @@ export function isActive(state: LeadershipState | undefined): boolean {
   return state !== undefined && state.role !== 'standby';
 }
 
-/** @returns a function that resigns, so that a standby takes over immediately; it never rejects */
+export interface Candidacy extends Pick<Campaign, 'yieldToStandby'> {
+  /** Leaves the election, so that a standby takes over. Never rejects. */
+  resign(): Promise<void>;
+}
+
+export const NO_CANDIDACY: Candidacy = { yieldToStandby: () => undefined, resign: () => Promise.resolve() };
+
 export type StartLeadership = (
   cluster: ClusterConfig,
   logger: Logger,
@@ -34,19 +40,21 @@ export type StartLeadership = (
   onChange: (state: ElectionState) => void,
   /** Calls `publish` with the current settings, and again after each reload. */
   followSettings?: (publish: (settings: DaemonSettings) => void) => void,
-) => () => Promise<void>;
+  beforeTakeover?: BeforeTakeover,
+) => Candidacy;
 
 /** Resigning writes to etcd. Without quorum that fails, but the lease expires anyway. */
 const RESIGN_TIMEOUT_MS = 2_000;
 
-export const startLeadership: StartLeadership = (cluster, logger, onChange, followSettings) => {
+export const startLeadership: StartLeadership = (cluster, logger, onChange, followSettings, beforeTakeover) => {
   if (!cluster.coordinate) {
     onChange({ role: 'alone', reason: 'coordination is off' });
-    return () => Promise.resolve();
+    return NO_CANDIDACY;
   }
   let known = '';
   let stopped = false;
   let coordination: Coordination | undefined;
+  let campaign: Campaign | undefined;
 
   function setState(elected: Elected): void {
     const state: ElectionState = elected.role === 'unknown' ? { role: 'alone', reason: elected.reason } : elected;
@@ -68,18 +76,20 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange, foll
       const access = accessOf(withOnlyConfirmedMembers(cluster));
       coordination = openCoordination(access, { keyPrefix: cluster.keyPrefix, logger });
       if (stopped) return;
-      const campaign = coordination.campaign('daemon');
+      campaign = coordination.campaign('daemon', beforeTakeover);
       campaign.onChange(setState);
-      followSettings?.((settings) => campaign.publish(settings));
+      followSettings?.((settings) => campaign?.publish(settings));
     } catch (error) {
       setState({ role: 'unknown', reason: asError(error).message });
     }
   })();
 
-  return async () => {
+  async function resign(): Promise<void> {
     stopped = true;
     await opened;
     const closed = coordination?.close().catch((error: unknown) => logger.debug({ error: asError(error) }, 'the daemon could not resign'));
     await orAbort(closed, abortAfter(RESIGN_TIMEOUT_MS)).catch(() => undefined);
-  };
+  }
+
+  return { resign, yieldToStandby: () => campaign?.yieldToStandby() };
 };

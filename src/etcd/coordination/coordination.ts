@@ -12,7 +12,7 @@ import { hostname } from 'node:os';
 import { WardenError } from '../../errors.ts';
 import { silentLogger, type Logger } from '../../telemetry/logger.ts';
 import { FailoverClient } from '../kv/failover-client.ts';
-import { type Campaign, runCampaign } from './leader-election.ts';
+import { type BeforeTakeover, type Campaign, runCampaign } from './leader-election.ts';
 import { holdLock, type Lock } from './lock-renewal.ts';
 import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
 import { ownKey, ownKeyIn } from '../kv/own-keys.ts';
@@ -73,7 +73,7 @@ export interface Coordination {
    * @throws WardenError
    */
   ensureIdentityRevision(signal?: AbortSignal): Promise<bigint>;
-  campaign(purpose: string): Campaign;
+  campaign(purpose: string, beforeTakeover?: BeforeTakeover): Campaign;
   close(): Promise<void>;
 }
 
@@ -163,8 +163,8 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
     ensureIdentityRevision: (signal) => ensureIdentityRevision(client, ownKey(prefix, 'identity'), signal),
-    campaign: (purpose) => {
-      const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger);
+    campaign: (purpose, beforeTakeover) => {
+      const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger, beforeTakeover);
       campaigns.add(campaign);
       return campaign;
     },

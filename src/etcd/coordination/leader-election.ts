@@ -12,7 +12,8 @@ import { describeHolder, isClusterMismatch, type LeasedKey } from './leased-key.
 /**
  * - `leader`: this daemon is active, and its lease is valid.
  * - `standby`: another daemon was active at the last poll.
- * - `unknown`: etcd is unavailable or grants no lease. Backups continue, because duplicates are better than none.
+ * - `unknown`: etcd is unavailable or grants no lease, or this daemon has just yielded. Backups continue, because
+ *   duplicates are better than none.
  */
 export type Leadership =
   | { readonly role: 'leader' }
@@ -26,19 +27,32 @@ export interface Campaign {
   /** Replaces the settings in the leader key, now or when this daemon is elected. */
   publish(settings: DaemonSettings): void;
   readonly settled: Promise<void>;
+  /** Releases the lease, and acquires it again unless a standby does. Has no effect unless this daemon is the leader. */
+  yieldToStandby(): void;
   resign(): Promise<void>;
 }
+
+/** Delays a standby that finds no leader. It must resolve when the signal aborts: by then, a daemon that yielded has its lease again. */
+export type BeforeTakeover = (signal: AbortSignal) => Promise<void>;
+
+/** How long a daemon that yields leaves the key vacant, as a multiple of the lease's TTL. */
+const VACANCY_TTLS = 2;
+/** Short, because two daemons are active until the one that yields has seen its successor. */
+const VACANCY_POLL_INTERVAL_MS = 500;
 
 /** Short, so that a hanging write does not delay the next renewal. */
 const PUBLISH_TIMEOUT_MS = 2_000;
 
-export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger): Campaign {
+export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, beforeTakeover?: BeforeTakeover): Campaign {
+  const periodMs = (ttlSeconds * 1000) / 3;
+  const vacancyMs = ttlSeconds * 1000 * VACANCY_TTLS;
   const stop = new AbortController();
   const listeners: ((leadership: Leadership) => void)[] = [];
   const settled = Promise.withResolvers<void>();
   let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been queried yet' };
   let announced = false;
   let hasNewSettings = false;
+  let shouldYield = false;
   let wake = new AbortController();
 
   function transitionTo(next: Leadership): void {
@@ -59,7 +73,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
       const renewed = await key.renew(stop.signal);
       if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) return;
     }
-    let acquired = await key.acquire(stop.signal);
+    let acquired = await key.acquire(stop.signal, delayStandby);
     if (acquired.outcome === 'unavailable' && isClusterMismatch(acquired.error)) {
       // A majority of the endpoints now belong to a different cluster, for example after a restore. Campaign there.
       transitionTo({ role: 'unknown', reason: acquired.error.message });
@@ -69,6 +83,25 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
     if (acquired.outcome === 'held') transitionTo({ role: 'leader' });
     else if (acquired.outcome === 'held-by-other') transitionTo({ role: 'standby', leader: describeHolder(acquired.holder) });
     else transitionTo({ role: 'unknown', reason: acquired.error.message });
+  }
+
+  async function delayStandby(): Promise<void> {
+    if (leadership.role === 'standby') await beforeTakeover?.(abortAfter(Math.ceil(vacancyMs + periodMs), stop.signal));
+  }
+
+  /** Releases the lease, and waits for a successor. A lease that cannot be released expires in the meantime. */
+  async function vacate(): Promise<void> {
+    shouldYield = false;
+    if (leadership.role !== 'leader') return;
+    transitionTo({ role: 'unknown', reason: 'this daemon has released its lease, so that a standby can take over' });
+    const signal = abortAfter(vacancyMs, stop.signal);
+    await key.release(signal).catch((error: unknown) => logger.debug({ err: asError(error) }, 'cannot release the lease'));
+    while (!signal.aborted) {
+      const successor = await key.fetchOtherHolder(signal).catch(() => undefined);
+      if (successor !== undefined) return;
+      await sleep(VACANCY_POLL_INTERVAL_MS, undefined, { signal, ref: false }).catch(() => undefined);
+    }
+    stop.signal.throwIfAborted();
   }
 
   /** Retries after the next poll if the write fails. */
@@ -83,8 +116,8 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
   }
 
   async function run(): Promise<void> {
-    const periodMs = (ttlSeconds * 1000) / 3;
     for (;;) {
+      if (shouldYield) await vacate();
       const startedMs = performance.now();
       wake = new AbortController();
       await poll();
@@ -115,6 +148,10 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
       if (leadership.role === 'leader') wake.abort();
     },
     settled: settled.promise,
+    yieldToStandby: () => {
+      shouldYield = true;
+      wake.abort();
+    },
     resign: async () => {
       stop.abort();
       await running;

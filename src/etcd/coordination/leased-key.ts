@@ -100,13 +100,17 @@ export class LeasedKey {
     return performance.now() < this.#validUntilMs;
   }
 
-  /** Once acquired, the key can only be acquired again in the same cluster; see {@link leave}. */
-  async acquire(signal: AbortSignal | undefined): Promise<AcquireResult> {
+  /**
+   * Once acquired, the key can only be acquired again in the same cluster; see {@link leave}.
+   * @param whenVacant awaited if no other process holds the key. One may take it in the meantime
+   */
+  async acquire(signal: AbortSignal | undefined, whenVacant?: () => Promise<void>): Promise<AcquireResult> {
     try {
       // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
       const present = await this.#readState(signal);
       if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
         return { outcome: 'held-by-other', holder: present.holder };
+      await whenVacant?.();
       const dead = present?.dead === true ? present.modRevision : undefined;
       const lease = newLeaseId();
       const startedMs = performance.now();
