@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { recordingLogger } from '../../test/support/daemon-fakes.ts';
+import { fakeClock, recordingLogger } from '../../test/support/daemon-fakes.ts';
 import { systemClock } from './clock.ts';
 import { reportStatus, statusLine, systemdNotifier } from './systemd.ts';
 
@@ -68,4 +68,16 @@ test('each report repeats that the daemon is ready, because systemd may have los
   const clock = { ...systemClock, sleep: async () => stop.abort() };
   await reportStatus(notifier, clock, () => ({ isHealthy: true, text: 'fine', isTransient: false }), stop.signal);
   expect(sent).toEqual([['READY=1', 'WATCHDOG=1', 'STATUS=fine']]);
+});
+
+test('the watchdog and the status line survive twelve lost messages in a row', async () => {
+  const stop = new AbortController();
+  const clock = fakeClock(0);
+  const sent: (readonly string[])[] = [];
+  const notifier = { active: true, watchdogMs: 90_000, send: async (...assignments: readonly string[]) => void sent.push(assignments) };
+  const reporting = reportStatus(notifier, clock, () => ({ isHealthy: true, text: 'fine', isTransient: false }), stop.signal);
+  await clock.advance(notifier.watchdogMs - 10_000);
+  stop.abort();
+  await reporting;
+  expect(sent.slice(1 + 12)).toContainEqual(['READY=1', 'WATCHDOG=1', 'STATUS=fine']);
 });

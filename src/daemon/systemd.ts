@@ -52,6 +52,11 @@ export interface SystemdStatus {
 
 /** How soon a transient status is checked again. */
 const TRANSIENT_POLL_INTERVAL_MS = 1_000;
+/**
+ * Before version 246, systemd-notify does not wait for systemd, which drops a message whose sender has already exited.
+ * A busy host loses several of 100 that way, so the watchdog must tolerate a long run of lost keep-alives.
+ */
+const KEEP_ALIVES_PER_TIMEOUT = 15;
 
 /** Reports each new status, and notifies the watchdog while the daemon is healthy. */
 export async function reportStatus(
@@ -61,7 +66,7 @@ export async function reportStatus(
   signal: AbortSignal,
 ): Promise<void> {
   if (!notifier.active) return;
-  const intervalMs = Math.min((notifier.watchdogMs ?? Infinity) / 3, MAX_SLEEP_MS);
+  const intervalMs = Math.min((notifier.watchdogMs ?? Infinity) / KEEP_ALIVES_PER_TIMEOUT, MAX_SLEEP_MS);
   let reported = '';
   let lastKeepAliveMs = -Infinity;
   while (!signal.aborted) {
@@ -69,11 +74,10 @@ export async function reportStatus(
     // Each notification spawns a process.
     const sendsKeepAlive = isHealthy && notifier.watchdogMs !== undefined && clock.monotonicMs() - lastKeepAliveMs >= intervalMs / 2;
     if (sendsKeepAlive) lastKeepAliveMs = clock.monotonicMs();
-    const assignments = [...(sendsKeepAlive ? ['WATCHDOG=1'] : []), ...(text === reported ? [] : [statusLine(text)])];
+    // Each message repeats the whole state, because systemd may have dropped the previous one.
+    if (sendsKeepAlive) await notifier.send('READY=1', 'WATCHDOG=1', statusLine(text));
+    else if (text !== reported) await notifier.send('READY=1', statusLine(text));
     reported = text;
-    // Before version 246, systemd may lose a message whose sender has already exited. If READY=1 were lost, systemd
-    // would kill the daemon.
-    if (assignments.length > 0) await notifier.send('READY=1', ...assignments);
     await clock.sleep(isTransient ? Math.min(TRANSIENT_POLL_INTERVAL_MS, intervalMs) : intervalMs, signal);
   }
 }
