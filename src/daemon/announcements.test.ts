@@ -8,7 +8,11 @@ const START = Date.parse('2026-11-22T12:00:10Z');
 const DOWN = { is: 'down' } as const;
 
 /** @param stateOf throws if the probe fails in that minute */
-async function notifiedWithin(minutes: number, stateOf: (member: number, minute: number) => MemberOverrides | false) {
+async function notifiedWithin(
+  minutes: number,
+  stateOf: (member: number, minute: number) => MemberOverrides | false,
+  areEndpointsDown: (minute: number) => boolean = () => false,
+) {
   const clock = fakeClock(START);
   const minute = (): number => (clock.now() - START) / MINUTE;
   const notified: { minute: number; code: string; resolved: boolean }[] = [];
@@ -17,7 +21,10 @@ async function notifiedWithin(minutes: number, stateOf: (member: number, minute:
     cluster: clusterConfig(),
     receivers: ['slack'],
     ports: {
-      observe: () => Promise.resolve(clusterViewOf([1, 2, 3].map((id) => memberView(BigInt(id), stateOf(id, minute()) || {})))),
+      observe: () => {
+        const view = clusterViewOf([1, 2, 3].map((id) => memberView(BigInt(id), stateOf(id, minute()) || {})));
+        return Promise.resolve(areEndpointsDown(minute()) ? { ...view, fallback: 'confirmed' } : view);
+      },
       send: (_receiver, notices) => {
         notified.push(...notices.map(({ code, resolved }) => ({ minute: minute(), code, resolved })));
         return Promise.resolve();
@@ -51,6 +58,33 @@ describe('a voter', () => {
 
   test('is not announced during a rolling restart in which one is always down, for 13 minutes each', async () => {
     expect(await notifiedWithin(45, (member, minute) => member === Math.ceil(minute / 13) && DOWN)).toEqual([]);
+  });
+});
+
+describe('the only configured endpoint', () => {
+  const healthy = (): false => false;
+
+  test('is announced within minutes if it dies while all members respond, and so is its return', async () => {
+    const notified = await notifiedWithin(13, healthy, (minute) => minute >= 2.1 && minute < 10);
+    expect(notified).toMatchObject([
+      { code: 'endpoint-silent', resolved: false },
+      { code: 'endpoint-silent', resolved: true },
+    ]);
+    expect(notified[0]!.minute - 2.1).toBeLessThan(3.5);
+  });
+
+  test('is not announced if it misses one probe', async () => {
+    expect(await notifiedWithin(8, healthy, (minute) => minute >= 2.1 && minute < 3.1)).toEqual([]);
+  });
+
+  test('is not announced while its member restarts', async () => {
+    expect(
+      await notifiedWithin(
+        10,
+        (member) => member === 1 && DOWN,
+        () => true,
+      ),
+    ).toEqual([]);
   });
 });
 

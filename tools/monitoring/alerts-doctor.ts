@@ -63,8 +63,8 @@ const METRIC_ALERTS: readonly Alert[] = [
   },
 ];
 
-/** A standby may be the only daemon that sees the disk of a member. */
-const DISK_ALERTS: readonly Alert[] = (['member-disk-low', 'member-disk-filling'] as const).map((code) => ({
+/** A standby may be the only daemon that sees the disk of a member, or uses the load balancer of its host. */
+const ANY_HOST_ALERTS: readonly Alert[] = (['member-disk-low', 'member-disk-filling', 'endpoint-silent'] as const).map((code) => ({
   ...alertOn(code),
   expr: `max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`,
   after: '5m',
@@ -93,12 +93,12 @@ function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>
 
 /** @param others the alerts that already cover a finding */
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
-  const known = new Set([...others, ...METRIC_ALERTS, ...DISK_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
+  const known = new Set([...others, ...METRIC_ALERTS, ...ANY_HOST_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
   const alerts = SCHEDULED_FINDINGS.filter((code) => !known.has(code)).map(alertOn);
   return {
     name: 'etcd-warden-doctor',
     title: 'Doctor findings',
-    alerts: [...METRIC_ALERTS, ...DISK_ALERTS, ...alerts, ...PROCESS_FINDINGS.map(alertOnProcess)],
+    alerts: [...METRIC_ALERTS, ...ANY_HOST_ALERTS, ...alerts, ...PROCESS_FINDINGS.map(alertOnProcess)],
   };
 }
 

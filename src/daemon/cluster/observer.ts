@@ -8,7 +8,7 @@ import { isRejection, isUnknown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
 import { knownQuorum, partitionedIn } from '../../etcd/cluster/quorum.ts';
-import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { absentOf, hasOnlyDeadEndpoints, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
 import { FileGrowthTracker } from '../../maintenance/planner/file-growth.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
@@ -69,6 +69,8 @@ export interface Observation {
   readonly crossings: readonly Crossing[];
   /** The longest time for which one voter has been missing without a break. */
   readonly absenceMs?: number;
+  /** The configured endpoints, if all members respond, but two probes in a row have reached none of these. */
+  readonly deadEndpoints?: readonly string[] | undefined;
 }
 
 /** The forecast for the member that will reach its quota first. */
@@ -211,7 +213,8 @@ export class Observer {
     const crossings = crossedThresholds(sizes, alarms, config.maintenance);
     this.#fileGrowth.observe(sizes, probedMs);
     const outOfRoom = this.#outOfRoomOf(view, members);
-    this.#observation = { view, members, alarms, crossings, absenceMs: this.#measureAbsence(view, probedMs) };
+    const deadEndpoints = this.#deadEndpointsIn(view);
+    this.#observation = { view, members, alarms, crossings, deadEndpoints, absenceMs: this.#measureAbsence(view, probedMs) };
     recordQuota(metrics, config.name, members);
     await this.#sample(view, members);
     this.#signals = {
@@ -224,6 +227,12 @@ export class Observer {
     };
     onSignals(this.#signals);
     onView(view);
+  }
+
+  /** One probe is not enough, because a load balancer may only be restarting. */
+  #deadEndpointsIn(view: ClusterView): Observation['deadEndpoints'] {
+    const hasLasted = this.#observation?.view.fallback !== undefined;
+    return hasLasted && hasOnlyDeadEndpoints(view) ? this.#config.endpoints : undefined;
   }
 
   /** Each voter has its own time, so that a rolling restart does not add up. */

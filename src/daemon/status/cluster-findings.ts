@@ -4,6 +4,7 @@ import type { MonitoringFacts } from '../../doctor/assessment/facts.ts';
 import { maintenanceFindings } from '../../doctor/assessment/monitored.ts';
 import { evaluateAttempts } from '../../doctor/backups/evaluate.ts';
 import { evaluateDeadVoters } from '../../doctor/members/dead-voters.ts';
+import { allEndpointsDead } from '../../doctor/members/presence.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { backupFactsOf } from '../cluster/backup-facts.ts';
@@ -17,7 +18,7 @@ export function assessStatus(status: ClusterStatus, nowMs: number, mode: Monitor
     view: observation?.view,
     monitoring: { mode, maintenance, failedProbe, recording, doctorFindings },
     succession,
-    checked: mode === 'confirmed' ? deadVoterFindings(status) : [],
+    checked: [...(mode === 'confirmed' ? deadVoterFindings(status) : []), ...deadEndpointFindings(status)],
     causes: doctorFindings.filter(({ role }) => role === 'cause'),
   };
   return assessCluster(facts, nowMs);
@@ -30,6 +31,10 @@ export function findingsOf(status: ClusterStatus, nowMs: number, mode?: Monitori
 
 export function deadVoterFindings({ observation }: ClusterStatus): Finding[] {
   return observation === undefined ? [] : evaluateDeadVoters(observation.view, observation.absenceMs ?? 0);
+}
+
+export function deadEndpointFindings({ observation }: ClusterStatus): Finding[] {
+  return observation?.deadEndpoints === undefined ? [] : [allEndpointsDead(observation.deadEndpoints)];
 }
 
 export function worstFirst(findings: readonly Finding[]): Finding[] {

@@ -8,7 +8,7 @@ import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
-import { deadVoterFindings, transientFindings } from './cluster-findings.ts';
+import { deadEndpointFindings, deadVoterFindings, transientFindings } from './cluster-findings.ts';
 
 /** In these states, the daemon cannot send a notification. */
 const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 'scheduler-stuck']);
@@ -58,8 +58,9 @@ export function conditionsOf(
     const { cluster } = status;
     const transient = transientFindings(status);
     const known = new Set(transient.map(({ code }) => code));
-    // A dead voter has had its time to come back.
-    const lasting = new Set([...PROMPT_CODES, ...deadVoterFindings(status).map(({ code }) => code)]);
+    // These have had their time to come back.
+    const dead = [...deadVoterFindings(status), ...deadEndpointFindings(status)];
+    const lasting = new Set([...PROMPT_CODES, ...dead.map(({ code }) => code)]);
     const others = (findings[cluster] ?? []).filter(({ code }) => FINDINGS[code].unready !== true && !known.has(code));
     return [...transient, ...others].map((finding): Condition => {
       const { code, measured, steps } = finding;

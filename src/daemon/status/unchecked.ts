@@ -71,6 +71,8 @@ function isMissedByProbe(code: string, { isDiscovered, observation, failedProbe,
   if (isDiscovered === true) return false;
   // A failed probe shows by itself whether etcd is down or out of reach.
   if (code === 'cluster-unreachable' && failedProbe !== undefined) return false;
+  // The endpoints still do not respond, and it takes a second probe to report that.
+  if (code === 'endpoint-silent' && observation?.view.fallback !== undefined) return true;
   if (MAINTENANCE_CODES.has(code) && maintenance.enabled && observation === undefined) return true;
   return uncheckedCodesOf(observation?.view).includes(code);
 }

@@ -76,6 +76,7 @@ export function withDoctorRun(
     if (DAEMON_EVALUATED_CODES.has(code)) return true;
     if (QUOTA_WARNING_CODES.has(code)) return maintenance.quotaWarnings !== undefined;
     if (view === undefined) return false;
+    if (code === 'endpoint-silent') return view.silent.length === 0 || current.some((each) => each.code === code);
     if (DEAD_VOTER_CODES.has(code) && current.some((each) => DEAD_VOTER_CODES.has(each.code))) return true;
     return mode === 'immediate' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member';
   }
@@ -88,7 +89,7 @@ export function withDoctorRun(
 
 function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Finding {
   // The doctor run may have met a different cause.
-  if (finding.code === 'cluster-unreachable') return finding;
+  if (finding.code === 'cluster-unreachable' || finding.code === 'endpoint-silent') return finding;
   const same = doctorFindings.find(
     ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
   );

@@ -204,6 +204,20 @@ export function deadEndpoints({ view }: MembersObservation): Condition[] {
   }));
 }
 
+/** Clients probably use the same endpoints, so they may have lost etcd although it is healthy. */
+export function allEndpointsDead(endpoints: readonly string[]): Finding {
+  const subject = endpoints.join(', ');
+  return {
+    code: 'endpoint-silent',
+    subject,
+    measured: `no configured endpoint responds (${subject}), although all members do; clients that connect there cannot reach etcd`,
+    ...remedyWithNote(
+      `Check the load balancer, proxy or DNS name of ${subject}.`,
+      'If the address is no longer in use, list the members in `endpoints`. Backups continue through the members that were discovered earlier.',
+    ),
+  };
+}
+
 function foreignMember(stray: Stray, view: ClusterView): Finding {
   return {
     code: 'foreign-member',

@@ -53,6 +53,11 @@ export function notesOf(view: ClusterView): string[] {
   return [...lines, ...view.notes, ...new Set(unknown.map(reachHint))];
 }
 
+/** Whether all members respond, but no configured endpoint does, as after the loss of a load balancer. */
+export function hasOnlyDeadEndpoints({ fallback, members }: ClusterView): boolean {
+  return fallback !== undefined && members.every(({ started, reachable }) => reachable || !started);
+}
+
 export function statusesOf({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
   return members.flatMap(({ status }) => status ?? []);
 }

@@ -94,8 +94,8 @@ export const MEMBER_FINDINGS = {
   'endpoint-silent': {
     verdict: 'warn',
     title: 'a configured endpoint is unreachable',
-    why: 'No member advertises this address, and all members respond at other addresses. Every probe of the cluster waits for this endpoint.',
-    act: 'Correct or remove this address in `endpoints`.',
+    why: 'No member advertises this address, and all members respond at other addresses. Clients that use it cannot reach etcd, and every probe of the cluster waits for it.',
+    act: 'If it is a load balancer or a proxy, repair that. Otherwise correct or remove this address in `endpoints`.',
   },
   'removed-member': {
     verdict: 'warn',
