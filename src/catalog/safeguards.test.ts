@@ -89,3 +89,20 @@ describe('the warnings of a new backup', () => {
     expect(await codes([{ files: PKI }, warned, {}])).toEqual([]);
   });
 });
+
+describe('retention keeps the last backup of a member with quorum', () => {
+  const warning = { code: 'no-quorum', message: 'm1 has no quorum' };
+  const stale = { warnings: [warning] };
+  const others = Array.from({ length: 20 }, () => ({ code: 'cluster', message: 'm2 does not respond' }));
+
+  test.each<[string, ManifestFields[], number[]]>([
+    ['while backups without quorum are the newest', [stale, stale], [1, 3]],
+    ['although their manifests have too many warnings', [stale, { warnings: [...others, warning] }], [1, 3]],
+    ['instead of a suspect one', [{ suspect: 'damaged' }, stale], [1, 3]],
+    ['until the quorum is back', [stale, {}], [3]],
+  ])('%s', async (_, later, kept) => {
+    const { prune, on, disk } = backedUp({}, {}, ...later);
+    await prune();
+    expect(on(disk)).toEqual(kept);
+  });
+});

@@ -1,5 +1,6 @@
 /** Notices when backups lose what earlier ones had: encryption, a signature, or host files. Pure. */
 import { filesGapOf } from '../format/files-gap.ts';
+import { noQuorumWarningOf } from '../format/no-quorum.ts';
 import type { Manifest } from '../format/types.ts';
 import { type Backup, type Catalog, isImported } from './types.ts';
 
@@ -57,7 +58,7 @@ export function lapsesOf(earlier: readonly Backup[], { encrypted, signed, files 
 }
 
 /**
- * Returns the newest backups with a signature or with host files that later backups lack, each with the reason. `prune`
+ * Returns the newest backups with a signature, host files or a quorum that later backups lack, each with the reason. `prune`
  * keeps them, but `delete` may remove them.
  * @param copiesOf the copies that count. Host files in a store of their own stay as long as any copy
  */
@@ -85,13 +86,21 @@ export function lastOfTheirKind(
       return lastWith(counted.some(hasAll) ? hasAll : has);
     });
     const signed = lastWith(isSigned);
+    const newestGood = verified.findLast(({ suspect }) => suspect === undefined);
+    const mayBeStale = newestGood !== undefined && !hadQuorum(newestGood);
+    const withQuorum = mayBeStale ? lastWith((backup) => hadQuorum(backup) && backup.suspect === undefined) : undefined;
     return [
       ...[...byBackup].flatMap(([last, own]) =>
         last ? { id: last.id, reason: `the last backup with the host files ${namesOf(own)}` } : [],
       ),
       ...(signed === undefined ? [] : [{ id: signed.id, reason: 'the last signed backup' }]),
+      ...(withQuorum === undefined ? [] : [{ id: withQuorum.id, reason: 'the last backup of a member with quorum' }]),
     ];
   });
+}
+
+function hadQuorum({ manifest }: Backup): boolean {
+  return noQuorumWarningOf(manifest) === undefined;
 }
 
 /** Files whose check has failed may be incomplete, so they do not replace those of an earlier backup. */

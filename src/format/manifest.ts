@@ -41,6 +41,7 @@ import {
   type NeededKey,
   type Proof,
 } from './types.ts';
+import { NO_QUORUM_WARNING } from './no-quorum.ts';
 
 export const MANIFEST_MAX_BYTES = 8192;
 
@@ -269,5 +270,7 @@ function truncateWarnings(warnings: Manifest['warnings'], count: number): Manife
   const left = warnings.length - count;
   if (left <= 0) return warnings;
   const message = `the log of this backup has ${left} more ${plural(left, 'warning')}`;
-  return [...warnings.slice(0, count), { code: 'more-warnings', message }];
+  // Retention reads this warning, so it is dropped last.
+  const ranked = warnings.toSorted((a, b) => Number(b.code === NO_QUORUM_WARNING) - Number(a.code === NO_QUORUM_WARNING));
+  return [...ranked.slice(0, count), { code: 'more-warnings', message }];
 }

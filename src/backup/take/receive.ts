@@ -3,9 +3,11 @@ import type { LastRecorded } from '../../changes/last-recorded.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import type { Candidate } from '../../etcd/types.ts';
+import { NO_QUORUM_WARNING } from '../../format/no-quorum.ts';
+import { memberText } from '../../util/names.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { memberFailureOf } from './snapshot/attempt.ts';
-import { lagWarning } from './snapshot/lag.ts';
+import { lackedQuorum, lagWarning } from './snapshot/lag.ts';
 import { noSnapshotError, receiveFrom, type SnapshotTarget, type StreamedSnapshot } from './snapshot/member-snapshot.ts';
 import { SideChoice } from './snapshot/side-choice.ts';
 import type { SnapshotRun } from './backup-run.ts';
@@ -79,6 +81,7 @@ async function receiveAndScan(
     proof.begin(head, keys, candidate.status);
     const attempt = await received.scan(!hasFallback);
     const streamEnd = await end;
+    if (lackedQuorum(candidate.status, streamEnd.leaderAtEnd, run.view)) warnOfNoQuorum(run, candidate);
     return { candidate, attempt, ...streamEnd };
   } catch (error) {
     await end;
@@ -110,4 +113,13 @@ function warnOfLag(run: SnapshotRun, { revision }: Head, { status }: Candidate, 
   if (behind !== undefined) run.warn('lagging-member', behind);
   if (parent !== undefined && revision < BigInt(parent.manifest.revision))
     run.warn('older-than-last', `revision ${revision} is lower than revision ${parent.manifest.revision} of the last backup ${parent.id}`);
+}
+
+function warnOfNoQuorum({ cluster, warn }: SnapshotRun, { status }: Candidate): void {
+  const member = memberText(status.name || status.endpoint);
+  const heartbeat = cluster.backup.heartbeatUrl === undefined ? '' : ' No heartbeat is sent.';
+  warn(
+    NO_QUORUM_WARNING,
+    `this backup may be stale: ${member} has no quorum, and the other members may have accepted newer writes.${heartbeat} Check those members, and the network to them`,
+  );
 }

@@ -28,17 +28,20 @@ const slotsOf = (jobs: ReturnType<typeof fakeJobs>): (string | undefined)[] =>
   jobs.backups().map(({ job }) => (job.kind === 'backup' ? job.request.slot?.slice(11, 16) : undefined));
 
 describe('the backup schedule', () => {
-  test('sends the heartbeat of a backup that finishes during shutdown', async () => {
+  test.each([
+    ['sends the heartbeat of a backup that finishes during shutdown', 'no-lock', 1],
+    ['sends no heartbeat for the backup of a member without quorum', 'no-quorum', 0],
+  ])('%s', async (_, code, heartbeats) => {
     const receiver = await startReceiver();
     const config = clusterConfig({ backup: { heartbeatUrl: { origin: 'test', read: () => receiver.url } } });
     const { runner, jobs } = await run({ config });
     runner.backupNow();
     await settle();
     const closed = runner.close();
-    jobs.backups()[0]!.resolve(backupResult());
+    jobs.backups()[0]!.resolve(backupResult({ warnings: [{ code, message: '' }] }));
     await settle();
     await closed;
-    expect(receiver.heard).toHaveLength(1);
+    expect(receiver.heard).toHaveLength(heartbeats);
     await receiver.close();
   });
 

@@ -1,6 +1,7 @@
 /** Takes the backups of one cluster, on schedule and on API request. */
 import { uncheckedOf } from '../../backup/advisory.ts';
 import type { BackupResult } from '../../backup/backup.ts';
+import { isHeartbeatDue } from '../../backup/heartbeat-rule.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
 import { filesGapOf } from '../../format/files-gap.ts';
@@ -374,7 +375,7 @@ export class BackupSchedule {
       ...filesGapOf(warnings),
       ...uncheckedOf(warnings),
     });
-    if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
+    if (isHeartbeatDue(result)) this.#heartbeat = this.#sendHeartbeat();
     this.#reportBackup(result);
   }
 

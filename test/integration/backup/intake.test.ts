@@ -1,7 +1,7 @@
 // @programs etcd-3.6 zstd
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
@@ -12,6 +12,7 @@ import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
 import { readManifest, recoverFile, snapshotStatus, startRestored, type Published } from '../../support/restore/recover.ts';
 import { runWarden } from '../../support/run-warden.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { decode, encode, messages } from '../../support/etcd/protobuf.ts';
@@ -234,6 +235,14 @@ describe('a cluster of three with a learner', () => {
     const warnings = readWarnings(subject, result);
     expect(warnings.map((warning) => warning.code)).toContain('no-lock');
     expect(warnings).toContainEqual({ code: 'second-rate-member', message: expect.stringContaining('no quorum') as string });
+    expect(warnings.map((warning) => warning.code)).toContain('no-quorum');
+
+    const monitor = await startReceiver();
+    onTestFinished(() => monitor.close());
+    const args = ['backup', '--endpoints', survivor.endpoint, '--to', join(directory, 'cron'), '--quiet'];
+    const job = await runWarden(args, { env: { ETCD_WARDEN_HEARTBEAT_URL: monitor.url } });
+    expect(job).toMatchObject({ code: 0, stderr: expect.stringMatching(/may be stale.*No\s+heartbeat/s) });
+    expect(monitor.heard).toEqual([]);
   });
 });
 

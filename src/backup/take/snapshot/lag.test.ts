@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { clusterViewOf, memberView } from '../../../../test/support/etcd/membership.ts';
 import type { Backup } from '../../../catalog/types.ts';
-import { type LagInput, lagWarning } from './lag.ts';
+import { type LagInput, lackedQuorum, lagWarning } from './lag.ts';
 
 const status = { memberId: 2n, name: 'm2', leader: 1n, raftIndex: 900n, raftAppliedIndex: 900n };
 const member = (responds: boolean) => ({ status: responds ? status : undefined });
@@ -24,4 +25,14 @@ test('a backup from the only responding member warns about the data that it may 
 test('there is no warning if another member was compared, or if there is no other member', () => {
   expect(lagWarning({ ...only, view: view(true, true, false) })).toBeUndefined();
   expect(lagWarning({ ...only, view: view(true) })).toBeUndefined();
+});
+
+test.each([
+  ['has no leader before and after the stream', 0n, 0n, true],
+  ['finishes an election during the stream', 0n, 2n, false],
+  ['has a leader that this host cannot reach', 2n, 2n, false],
+])('a lack of quorum counts only if it was seen: the member %s', (_, leader, leaderAtEnd, expected) => {
+  const source = memberView(1n, { leader });
+  const probed = clusterViewOf([source, memberView(2n, { is: 'down' }), memberView(3n, { is: 'down' })]);
+  expect(lackedQuorum(source.status!, leaderAtEnd, probed)).toBe(expected);
 });

@@ -1,7 +1,8 @@
-/** Estimates how stale the data of the only responding member may be. Pure. */
+/** Estimates how stale the data of a member may be. Pure. */
 import type { Backup } from '../../../catalog/types.ts';
 import type { ClusterView, MemberStatus } from '../../../etcd/types.ts';
 import { labelOf, statusesOf } from '../../../etcd/cluster/cluster-view.ts';
+import { isVoter, knownQuorum } from '../../../etcd/cluster/quorum.ts';
 import { count } from '../../../util/plural.ts';
 
 export interface LagInput {
@@ -32,4 +33,11 @@ export function lagWarning({ revision, status, view, parent, recorded }: LagInpu
   ];
   const lacks = reasons.length === 0 ? 'the most recent writes' : reasons.join('; ');
   return `only ${name} of ${view.voters} voters was queried, at revision ${revision}. If it is behind the others, the backup lacks ${lacks}`;
+}
+
+/** Whether the member was seen without quorum. An election that has ended with the stream does not count. */
+export function lackedQuorum(status: MemberStatus, leaderAtEnd: bigint, view: ClusterView): boolean {
+  // A learner keeps reporting a dead leader.
+  if (!isVoter(status)) return knownQuorum(view) === false;
+  return status.leader === 0n && leaderAtEnd === 0n;
 }

@@ -14,6 +14,8 @@ interface StreamEnd {
   /** The revision before and after the stream. */
   readonly marks: readonly [RevisionMark, RevisionMark];
   readonly clusterIdAtEnd: bigint;
+  /** 0 if the member has no leader. */
+  readonly leaderAtEnd: bigint;
 }
 
 export interface StreamedSnapshot extends StreamEnd {
@@ -36,7 +38,7 @@ export async function receiveFrom(
   target: SnapshotTarget,
   { signal, logger, now, progress }: JobContext,
 ): Promise<{ readonly received: SpooledSnapshot; readonly end: Promise<StreamEnd> }> {
-  const { name, endpoint, role, clusterId, revision } = status;
+  const { name, endpoint, role, revision } = status;
   for (const reason of drawbacks) target.warn('second-rate-member', reason);
   if (status.alarms.some((alarm) => alarm.type === 'NOSPACE'))
     target.warn('nospace-armed', 'the NOSPACE alarm is active: the cluster rejects writes');
@@ -60,9 +62,9 @@ export async function receiveFrom(
       .status(signal)
       .catch((error: unknown) => {
         if (!signal.aborted) target.warn('member-gone', `${endpoint} did not respond after the stream: ${asError(error).message}`);
-        return { clusterId, revision };
+        return status;
       })
-      .then((after): StreamEnd => ({ marks: [before, markOf(after.revision)], clusterIdAtEnd: after.clusterId }))
+      .then((after): StreamEnd => ({ marks: [before, markOf(after.revision)], clusterIdAtEnd: after.clusterId, leaderAtEnd: after.leader }))
       .finally(() => client.close());
     return { received, end };
   } catch (error) {

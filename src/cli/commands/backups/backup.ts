@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
+import { isHeartbeatDue } from '../../../backup/heartbeat-rule.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
@@ -8,6 +9,7 @@ import { clusterText, memberText } from '../../../util/names.ts';
 import { count, plural } from '../../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails, explained } from '../../../errors.ts';
+import { NO_QUORUM_WARNING, noQuorumWarningOf } from '../../../format/no-quorum.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
 import { ACCEPT_CLUSTER, RECEIVER_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
@@ -113,8 +115,11 @@ export const definition = defineCommand({
       const { shortcomingsOf } = await import('../../termination-message.ts');
       await reportFailure(shortcomingsOf(result, prune));
     }
+    // Cron jobs usually discard standard output, and the exit code does not show this problem.
+    const noQuorum = noQuorumWarningOf(result);
+    if (noQuorum !== undefined) printNote(output, noQuorum, 'warning');
     const { heartbeatUrl } = cluster.backup;
-    if (heartbeatUrl !== undefined && result.outcome === 'complete' && result.suspect === undefined) {
+    if (heartbeatUrl !== undefined && isHeartbeatDue(result)) {
       const { sendHeartbeat } = await import('../../../notify/heartbeat.ts');
       const error = await sendHeartbeat(heartbeatUrl, context.signal);
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
@@ -195,8 +200,8 @@ export function backupText(result: BackupResult, newStores: readonly string[]): 
         result.files !== undefined &&
           `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
         keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
-        // The proof line already explains why there is no proof.
-        result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
+        // The proof line already explains why there is no proof, and a lack of quorum goes to standard error.
+        result.warnings.filter(({ code }) => code !== 'unproved' && code !== NO_QUORUM_WARNING).map(({ message }) => `warning: ${message}`),
         takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
         newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
         suspect !== undefined && `SUSPECT: ${suspect}`,
