@@ -12,12 +12,12 @@ test('a pod is named by its node, and a host by its name', () => {
 });
 
 test('a problem names the host only if hosts can differ in it', () => {
-  const codes = ['too-old', 'cluster-unreachable', 'no-space'];
+  const codes = ['too-old', 'cluster-unreachable', 'no-space', 'backup-failed'];
   const conditions = codes.map((code) => ({ cluster: 'prod', code, severity: 'critical' as const, text: code }));
   const textsWith = (stores: string[]): string[] => {
     const config = daemonConfig('/state', [clusterConfig({ backup: { stores } })]);
     return withHost(conditions, { label: 'node n1', isStable: true }, config).map(({ text }) => text);
   };
-  expect(textsWith(['local'])).toEqual(['on node n1: too-old', 'on node n1: cluster-unreachable', 'no-space']);
-  expect(textsWith(['bucket'])).toEqual(['too-old', 'on node n1: cluster-unreachable', 'no-space']);
+  expect(textsWith(['local'])).toEqual(['on node n1: too-old', 'on node n1: cluster-unreachable', 'no-space', 'on node n1: backup-failed']);
+  expect(textsWith(['bucket'])).toEqual(['too-old', 'on node n1: cluster-unreachable', 'no-space', 'on node n1: backup-failed']);
 });

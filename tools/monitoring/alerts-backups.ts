@@ -79,7 +79,8 @@ export const BACKUP_ALERTS: AlertGroup = {
     {
       name: 'EtcdWardenBackupsFail',
       finding: 'backup-failed',
-      expr: `${maxOverActiveDaemons('etcd_warden_backup_consecutive_failures')} >= 3`,
+      // The daemon yields after three failures. It keeps its count until it finds a newer backup.
+      expr: 'max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3',
       severity: 'warning',
       summary: 'The last {{ $value }} attempts to back up cluster {{ $labels.cluster }} failed',
       check: 'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)).',

@@ -181,6 +181,31 @@ describe.concurrent('across lease renewals', () => {
     expect(roles).toEqual(['standby', 'leader']);
   });
 
+  test('a daemon that yields becomes the standby of its successor', async (context) => {
+    const [a, b] = pair(context, '/yields');
+    const first = a.campaign('daemon');
+    await first.settled;
+    const second = b.campaign('daemon');
+    await second.settled;
+    first.yieldToStandby();
+    await until(() => first.leadership.role === 'standby' && second.leadership.role === 'leader', 'the roles were not swapped');
+  });
+
+  test('a standby that holds back leaves the lease to a daemon that yields, but succeeds one that has gone', async (context) => {
+    const [a, b] = pair(context, '/holds-back');
+    const first = a.campaign('daemon');
+    await first.settled;
+    const second = b.campaign('daemon', (signal) => delay(600_000, undefined, { signal }).catch(() => undefined));
+    await second.settled;
+    const roles: string[] = [];
+    first.onChange(({ role }) => roles.push(role));
+    first.yieldToStandby();
+    await until(() => roles.length === 3, 'the lease stayed vacant');
+    expect(roles).toEqual(['leader', 'unknown', 'leader']);
+    await first.resign();
+    await until(() => second.leadership.role === 'leader', 'the standby did not take over');
+  });
+
   test('a lock outlives its TTL while the holder is alive', async (context) => {
     const [a, b] = pair(context, '/outlives');
     const lock = lockOf(await a.lock('a long backup'));
