@@ -8,7 +8,7 @@ export function defectOf(backup: Backup): string | undefined {
   if (backup.clone === true) return `it is from a clone (cluster ${backup.manifest.clusterId}), beside which the original kept running`;
   if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
-  if (backup.emptiedAfter !== undefined) return `its cluster had lost the data of backup ${backup.emptiedAfter}`;
+  if (backup.emptiedAfter !== undefined) return `its cluster lacks many keys of backup ${backup.emptiedAfter}`;
   if (backup.behind !== undefined)
     return `its revision ${backup.manifest.revision} is lower than that of the earlier backup ${backup.behind}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;

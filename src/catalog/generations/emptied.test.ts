@@ -5,6 +5,7 @@ import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { requireLatestWithData } from './emptied.ts';
+import { mismatchOf } from './mismatch.ts';
 
 const { signal } = new AbortController();
 
@@ -44,4 +45,16 @@ test('the disk of an emptied cluster is not taken for a survivor, even if it has
   const planFrom = (revision: string) => () => requireLatestWithData(catalog, { clusterId: later.clusterId, revision });
   expect(planFrom('20005')).toThrow('lost its data');
   expect(planFrom('9005')).not.toThrow();
+});
+
+test('a cluster that has kept its revisions is compared first, because its leases may just have expired', async () => {
+  const { store, earlier, later, find } = storeWith({ keyCount: 40, revision: '1000009000' });
+  const catalog = await readCatalog([store], 'prod', { signal });
+  const advice = expect.stringMatching(`diff ${earlier.id} ${later.id}.*leases.*accept-cluster.*gives up all later writes.*${earlier.id}`);
+  expect(mismatchOf(catalog, catalog.generations.at(-1)!)).toEqual({
+    kind: 'emptied',
+    message: expect.not.stringContaining('GONE'),
+    remedy: advice,
+  });
+  await expect(find('latest')).rejects.toMatchObject({ code: 'refused', hint: advice });
 });

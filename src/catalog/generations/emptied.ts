@@ -33,8 +33,11 @@ function hasLostData(later: Manifest, earlier: Manifest): boolean {
   if (later.empty === true) return true;
   if (later.keyCount === undefined || earlier.keyCount === undefined) return false;
   const share = later.keyCount / earlier.keyCount;
-  const hasRestartedRevisions = BigInt(later.revision) * 2n < BigInt(earlier.revision);
-  return share < (hasRestartedRevisions ? MAX_REFILLED_SHARE : 0.5);
+  return share < (hasRestartedRevisions(later, earlier) ? MAX_REFILLED_SHARE : 0.5);
+}
+
+function hasRestartedRevisions(later: Manifest, earlier: Manifest): boolean {
+  return BigInt(later.revision) * 2n < BigInt(earlier.revision);
 }
 
 function isRestorable({ supersededBy, behind, copies }: Backup): boolean {
@@ -50,6 +53,24 @@ export interface DataLoss {
 export function dataLossOf({ backups }: Pick<Catalog, 'backups'>, emptied: Backup | undefined): DataLoss | undefined {
   const lastWithData = backups.find(({ id }) => id === emptied?.emptiedAfter);
   return emptied && lastWithData && { emptied, lastWithData };
+}
+
+/** A cluster that has kept its revisions may have been restored, and have lost only keys whose leases expired since. */
+export function mayBeExpiredLeases({ emptied, lastWithData }: DataLoss): boolean {
+  return emptied.manifest.empty !== true && !hasRestartedRevisions(emptied.manifest, lastWithData.manifest);
+}
+
+/**
+ * Going back would undo good writes if only leases have expired, so the comparison comes first.
+ * @param goBack how to use the earlier backup
+ */
+export function howToRuleOutExpiry({ emptied, lastWithData }: DataLoss, acceptCommand: string, goBack: string): string {
+  const diff = command('etcd-warden', 'diff', lastWithData.id, emptied.id);
+  return [
+    `see which keys are missing: \`${diff}\``,
+    `If they are only keys whose leases have expired, such as Kubernetes Events after a restore, or you deleted them, run \`${acceptCommand}\``,
+    `Otherwise go back, which gives up all later writes: ${goBack}`,
+  ].join('. ');
 }
 
 export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
@@ -73,9 +94,15 @@ export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluste
   // A member that kept its data is still the newest source, even if the others have started empty.
   if (survivor !== undefined && !mayBeEmptied(survivor, loss)) return;
   const accept = command('etcd-warden', 'accept-cluster', '--cluster', catalog.cluster);
+  const goBack = `rerun the command with ${loss.lastWithData.id} instead of --latest or latest`;
+  if (mayBeExpiredLeases(loss))
+    throw refused(
+      `the latest backup is of a cluster that may have lost its data: ${describeDataLoss(loss)}`,
+      howToRuleOutExpiry(loss, accept, goBack),
+    );
   throw refused(
     `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`,
-    `to get the data back, rerun the command with ${loss.lastWithData.id} instead of --latest or latest. If you emptied the cluster on purpose, run \`${accept}\``,
+    `to get the data back, ${goBack}. If you emptied the cluster on purpose, run \`${accept}\``,
   );
 }
 

@@ -2,7 +2,7 @@
 import { newestAcceptedBackup } from '../eligible.ts';
 import { command } from '../../util/quote.ts';
 import type { Backup, Catalog } from '../types.ts';
-import { dataLossOf, describeDataLoss } from './emptied.ts';
+import { dataLossOf, describeDataLoss, howToRuleOutExpiry, mayBeExpiredLeases } from './emptied.ts';
 import { describeHosts, hostTextOf } from './hosts.ts';
 import type { Generation } from './types.ts';
 import { clusterText } from '../../util/names.ts';
@@ -53,6 +53,12 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
 
   const newest = catalog.backups.findLast((backup) => backup.generationId === generation.id);
   const loss = dataLossOf(catalog, newest);
+  if (loss !== undefined && mayBeExpiredLeases(loss))
+    return {
+      kind: 'emptied',
+      message: `the cluster has lost most of its keys: ${describeDataLoss(loss)}`,
+      remedy: `First ${howToRuleOutExpiry(loss, 'etcd-warden accept-cluster', howToRecover(loss.lastWithData.id))}`,
+    };
   if (loss !== undefined)
     return {
       kind: 'emptied',

@@ -4,7 +4,7 @@ import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
-import { dataLossOf, describeDataLoss } from '../../catalog/generations/emptied.ts';
+import { dataLossOf, describeDataLoss, howToRuleOutExpiry, mayBeExpiredLeases } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
@@ -190,7 +190,9 @@ function dataLossText(catalog: Catalog, generationId: string, acceptCommand: str
   const newest = catalog.backups.findLast((backup) => !isImported(backup));
   const loss = dataLossOf(catalog, newest);
   if (loss?.emptied.generationId !== generationId) return undefined;
-  return `${describeDataLoss(loss)}. To get the data back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
+  const goBack = howToRecover(loss.lastWithData.id);
+  if (mayBeExpiredLeases(loss)) return `${describeDataLoss(loss)}. First ${howToRuleOutExpiry(loss, acceptCommand, goBack)}`;
+  return `${describeDataLoss(loss)}. To get the data back, ${goBack}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
 }
 
 function supersededNotes(backups: readonly Backup[]): string[] {

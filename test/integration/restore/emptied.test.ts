@@ -44,7 +44,7 @@ test.each(variants([1], [40]))(
     }
 
     const restored = await runInProcess([...restore, good, '--from', store, '--json']);
-    expect(restored.stdout).toContain('is newer, but its cluster had lost the data');
+    expect(restored.stdout).toContain('is newer, but its cluster lacks many keys');
     const after = await start('restored');
     expect((await runInProcess(['backup', ...target(after)])).code).toBe(0);
     expect((await runInProcess(['get', 'latest', 'k1', '--from', store])).stdout).toContain('v1');
