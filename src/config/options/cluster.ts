@@ -231,7 +231,7 @@ export const CLUSTER_OPTIONS = [
     format: 'secret',
     validate: validateUrl,
     use: 'daemon',
-    doc: 'URL to request (GET) after each complete backup that is not suspect. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
+    doc: 'URL to request (GET) after each complete backup, unless it is suspect or its member had no quorum. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
     flag: 'heartbeat-url',
   },
   {

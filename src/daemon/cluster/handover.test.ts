@@ -13,7 +13,7 @@ const START = Date.parse('2026-11-22T12:00:10Z');
 const STANDBY: ElectionState = { role: 'standby', leader: 'another host' };
 const EVERY_TEN_MINUTES = { cron: '*/10 * * * *', timeZone: 'UTC', jitterMs: 0 };
 const BACKUP = { schedule: EVERY_TEN_MINUTES, retries: 3, retryDelayMs: 30_000, maxAgeMs: 24 * 60 * MINUTE };
-const WITH_CHANGE_LOG = clusterConfig({ backup: BACKUP, changes: { keepMs: 60 * MINUTE } });
+const WITH_CHANGE_LOG = clusterConfig({ backup: BACKUP, changes: { ...clusterConfig().changes, keepMs: 60 * MINUTE } });
 const WITH_MAINTENANCE = clusterConfig({
   backup: BACKUP,
   maintenance: { enabled: true, schedule: { ...EVERY_TEN_MINUTES, cron: '2-59/10 * * * *' } },
