@@ -6,7 +6,7 @@ import { memberText } from '../util/names.ts';
 import { command } from '../util/quote.ts';
 import { type Change, gate, type MemberGate } from './rules.ts';
 import { countText, healthyOf, majority, votersOf, isHealthy } from '../etcd/cluster/voters.ts';
-import { isUnknown, REACH_HINT, reachHint, unknownText } from '../etcd/cluster/presence.ts';
+import { BLOCKED_HINT, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../etcd/cluster/presence.ts';
 
 export function quorumGate(view: ClusterView): MemberGate {
   const counted = countText(healthyOf(view).length, votersOf(view).length);
@@ -111,7 +111,8 @@ export function downGate(view: ClusterView, change: Change, isPossible: ChangePr
       // A replacement is refused while another member is also down.
       const replace = view.quorum && down.length === 1 ? ', replace it (`etcd-warden member replace`)' : '';
       const remove = isPossible(view, 'remove', first) ? ', or remove it first' : '';
-      return first.error?.hint ?? `start it${replace}${remove}${etcd}`;
+      const start = !first.reachable && isHang(first.error) ? `${BLOCKED_HINT}. Otherwise, restart it` : 'start it';
+      return first.error?.hint ?? `${start}${replace}${remove}${etcd}`;
     },
   });
 }

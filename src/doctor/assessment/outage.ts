@@ -4,7 +4,8 @@
  */
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails } from '../../errors.ts';
-import { probeFailureOf } from '../../etcd/error-causes.ts';
+import { BLOCKED_HINT, isHang } from '../../etcd/cluster/presence.ts';
+import { memberErrorOf, probeFailureOf } from '../../etcd/error-causes.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -69,7 +70,8 @@ function cutOffFinding(error: Error): Finding {
 
 /** With a single endpoint, it is unknown whether other members are healthy. */
 function downFinding(endpoints: readonly string[], error: Error): Finding {
-  const finding: Finding = { ...noQuorum(outageSummary(error), error.message), ...(!showsLostQuorum(error) && { isUnreached: true }) };
+  const detail = isHang(memberErrorOf(error)) ? `${error.message}; ${BLOCKED_HINT}` : error.message;
+  const finding: Finding = { ...noQuorum(outageSummary(error), detail), ...(!showsLostQuorum(error) && { isUnreached: true }) };
   if (endpoints.length > 1) return finding;
   return {
     ...finding,

@@ -363,7 +363,12 @@ const unresponsive: Rule = ({ instance: { label, effective }, process, port, pee
   if (port !== 'silent') return undefined;
   const { ageMs } = process!;
   const message = `${label} has run for ${formatDurationShort(ageMs)}, but serves no clients`;
-  if (ageMs < STARTING_MS) return { code: 'etcd-unresponsive', message, steps: [manualStep('wait: etcd may still be starting')] };
+  if (ageMs < STARTING_MS)
+    return {
+      code: 'etcd-unresponsive',
+      message,
+      steps: [manualStep('wait: etcd may still be starting, or a defragmentation may block it')],
+    };
   const firewall =
     peers.others.length === 0
       ? []

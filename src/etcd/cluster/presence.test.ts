@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import type { Member, MemberError } from '../types.ts';
-import { isMajorityDown, type PresenceFacts, presenceOf } from './presence.ts';
+import { isMajorityDown, type PresenceFacts, presenceOf, reachHint } from './presence.ts';
 
 const failing = (id: bigint, connection: NonNullable<MemberError['connection']>): Member => ({
   ...memberView(id, { is: 'down' }),
@@ -51,4 +51,9 @@ test('a login that failed for lack of quorum shows that a majority is down, alth
   const survivor = memberView(1n, { is: 'deaf' });
   expect(isMajorityDown(clusterViewOf([survivor]))).toBe(false);
   expect(isMajorityDown(clusterViewOf([{ ...survivor, error: { code: 'login-needs-quorum', message: 'no quorum' } }]))).toBe(true);
+});
+
+test('the hint names a defragmentation only for a member that accepts the connection and then hangs', () => {
+  expect(reachHint({ presence: 'unknown', error: { code: 'timeout', message: 'no response' } })).toContain('defragmentation');
+  expect(reachHint({ ...failing(3n, 'dropped'), presence: 'unknown' })).not.toContain('defragmentation');
 });

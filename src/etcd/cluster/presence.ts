@@ -26,6 +26,10 @@ const REJECTION_CODES = new Set(['tls-failed', 'login-failed', 'permission-denie
 export const REACH_HINT =
   'list an address of every member that is reachable from this host in --endpoints, or run etcd-warden on a host that reaches all members';
 
+/** A member serves no request during a defragmentation, which continues after its client has gone. */
+export const BLOCKED_HINT =
+  'a defragmentation blocks a member until it ends: if the etcd log shows one, wait, and do not restart the member';
+
 /** @param member a member that was started and does not respond */
 export function presenceOf({ id, error }: Member, { members, quorum, links, waitedMs }: PresenceFacts): Member['presence'] {
   const hangs = isHang(error);
@@ -77,10 +81,11 @@ export function unknownText({ error, presence }: Pick<Member, 'error' | 'presenc
   return `${state} be queried from this host: ${error?.message ?? 'no response'}`;
 }
 
-/** The option that makes an unknown member reachable. */
+/** Says how to reach an unknown member. */
 export function reachHint({ error, presence }: Pick<Member, 'error' | 'presence'>): string {
   if (isRejection(error) && error?.hint !== undefined) return error.hint;
-  return presence === 'unknown' && !isHang(error)
+  if (isHang(error)) return `${BLOCKED_HINT}. Otherwise, ${REACH_HINT}`;
+  return presence === 'unknown'
     ? `${REACH_HINT}. With maintenance.metricsUrl, the metrics of its peers show whether it is down`
     : REACH_HINT;
 }

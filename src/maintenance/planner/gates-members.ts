@@ -1,4 +1,5 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
+import { BLOCKED_HINT } from '../../etcd/cluster/presence.ts';
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { memberText } from '../../util/names.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -150,7 +151,10 @@ function exitedDuringDefrag({ id }: MemberState, { state: { past } }: View): boo
 }
 
 /** Replacement is not suggested while another member is down or joining, because it would be refused. */
-function memberDownHint({ name, partitioned }: MemberState, view: View, all: string | undefined): string {
+function memberDownHint(member: MemberState, view: View, all: string | undefined): string {
+  const { name, partitioned, gauges } = member;
+  if (gauges?.defragInflight === true) return DEFRAG_INFLIGHT.hint;
+  if (mayBeDefragmenting(member)) return `${BLOCKED_HINT}. Otherwise, restart ${memberText(name)}`;
   const { members, down, noSpace } = view;
   const isReplaceable = down.length === 1 && members.every(({ voter, neverStarted }) => voter && !neverStarted);
   const replace = isReplaceable ? `, or replace it: ${memberCommand('replace', name, view)}` : '';

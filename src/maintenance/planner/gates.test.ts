@@ -185,6 +185,16 @@ describe('rules for the cluster', () => {
     expect(rulesOf(result)[0]).toBe('defrag-inflight');
   });
 
+  test.each([
+    ['its metrics show a defragmentation', { ...GAUGES, defragInflight: true }],
+    ['its metrics cannot be read', undefined],
+  ])('advise waiting for a blocked member, not replacing it, if %s', (_, gauges) => {
+    const blocked = second({ reachable: false, readMs: undefined, error: 'no response', silent: true, gauges });
+    const { hint } = plan(blocked, POLICY, defragRequest({ yes: true })).refusals.find(({ rule }) => rule === 'member-down')!;
+    expect(hint).toContain('wait');
+    expect(hint).not.toContain('replace');
+  });
+
   test('refuse every request without a leader, or if no voter responds', () => {
     const leaderless = clusterOf(3, { each: () => ({ leader: '' }) });
     const unreachable = clusterOf(3, { each: () => ({ reachable: false, readMs: undefined }) });
