@@ -59,6 +59,7 @@ export const EXTENDED_FILES = [
   'backup/strays', // etcd/probe, etcd/coordination
   'cli/names', // the unit tests of quoting
   'cli/restore-plan', // restore/plan
+  'daemon/handover', // etcd/coordination
   'daemon/one-endpoint', // etcd/known-members
   'daemon/repair', // daemon/damage-soak
   'daemon/store-missing', // daemon/damage-soak

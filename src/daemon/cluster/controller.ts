@@ -125,7 +125,7 @@ export class ClusterController {
       postBackupTasks: this.#postBackupTasks,
       schedule: this.#schedule,
       observation: () => this.#observer.observation,
-      recordsChanges: () => this.#config.changes.keepMs !== undefined,
+      recordsChanges: () => this.#config.backup.enabled && this.#config.changes.keepMs !== undefined,
       yieldToStandby: () => this.#candidacy.yieldToStandby(),
     });
     this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());

@@ -2,9 +2,10 @@
 /** The daemon and `run --once` get one endpoint of three, and that member goes away. */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { CheckReport } from '../../../src/doctor/types.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
@@ -76,4 +77,22 @@ test('a timer continues without its member, but neither prunes nor maintains wha
   expect(listSnapshots()).toHaveLength(kept.length + 1);
   expect(stdout).toMatch(/^ *retention.*are paused/m);
   expect(stdout).toMatch(/^ *maintenance.*are paused/m);
+});
+
+test('a timer notifies if all members respond, but its endpoint does not', { timeout: 300_000 }, async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3, changing: true });
+  const receiver = await startReceiver();
+  onTestFinished(() => receiver.close());
+  const { directory, config } = setUp(cluster);
+  const file = join(directory, 'config.json');
+  writeFileSync(file, JSON.stringify(config));
+  const runOnce = () => runWarden(['run', '--once', '--config', file], { ...WAIT, env: { ETCD_WARDEN_NOTIFY_WEBHOOK_URL: receiver.url } });
+  expect(await runOnce()).toMatchObject({ code: 0 });
+
+  const { memberId } = await cluster.members[0]!.status();
+  await cluster.etcdctl(['member', 'remove', memberId.toString(16)], { endpoints: cluster.endpoints.slice(1) });
+  await cluster.members[0]!.kill();
+  await cluster.leader();
+  await runOnce();
+  expect(JSON.stringify(receiver.heard)).toContain(`no configured endpoint responds (${config.clusters.main.endpoints[0]})`);
 });
