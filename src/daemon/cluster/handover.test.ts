@@ -11,12 +11,12 @@ import { type ElectionState, NO_CANDIDACY } from './leader-election.ts';
 const MINUTE = 60_000;
 const START = Date.parse('2026-11-22T12:00:10Z');
 const STANDBY: ElectionState = { role: 'standby', leader: 'another host' };
-const EVERY_TEN_MINUTES = { cron: '*/10 * * * *', timeZone: 'UTC', jitterMs: 0 };
-const BACKUP = { schedule: EVERY_TEN_MINUTES, retries: 3, retryDelayMs: 30_000, maxAgeMs: 24 * 60 * MINUTE };
+const HOURLY = { cron: '0 * * * *', timeZone: 'UTC', jitterMs: 0 };
+const BACKUP = { schedule: HOURLY, retries: 3, retryDelayMs: 30_000, maxAgeMs: 24 * 60 * MINUTE };
 const WITH_CHANGE_LOG = clusterConfig({ backup: BACKUP, changes: { ...clusterConfig().changes, keepMs: 60 * MINUTE } });
 const WITH_MAINTENANCE = clusterConfig({
   backup: BACKUP,
-  maintenance: { enabled: true, schedule: { ...EVERY_TEN_MINUTES, cron: '2-59/10 * * * *' } },
+  maintenance: { ...clusterConfig().maintenance, enabled: true, schedule: { ...HOURLY, cron: '2 * * * *' } },
 });
 
 function failing(code: ErrorCode): () => never {
@@ -106,8 +106,8 @@ describe('an active daemon whose backups fail', { timeout: 60_000 }, () => {
   });
 
   test('yields at most hourly, and keeps its alert and its recorder if nobody takes over', async () => {
-    const { clock, events, yieldMinutes, started } = await start({ cluster: WITH_CHANGE_LOG });
-    await clock.advance(80 * MINUTE);
+    const { clock, events, yieldMinutes, started } = await start({ cluster: WITH_CHANGE_LOG, afterMs: 10_000 });
+    await clock.advance(65 * MINUTE);
     expect(yieldMinutes).toHaveLength(2);
     expect(yieldMinutes[1]! - yieldMinutes[0]!).toBeGreaterThanOrEqual(60);
     expect(events.filter((event) => event.includes('backup-failed'))).toEqual(['backup-failed']);
@@ -116,7 +116,7 @@ describe('an active daemon whose backups fail', { timeout: 60_000 }, () => {
 
   test('sends the notifications with the long delay before it yields again', async () => {
     const { clock, events } = await start({ cluster: WITH_MAINTENANCE, afterMs: 70_000, jobs: { maintain: failing('failed') } });
-    await clock.advance(80 * MINUTE);
+    await clock.advance(75 * MINUTE);
     expect(events).toEqual(['backup-failed', 'yield', 'maintenance-failed', 'yield']);
   });
 
@@ -128,7 +128,7 @@ describe('an active daemon whose backups fail', { timeout: 60_000 }, () => {
     ['without an election', { role: { role: 'alone', reason: 'no quorum' } }],
   ])('does not yield %s', async (_, scenario) => {
     const { clock, events, started } = await start(scenario);
-    await clock.advance(15 * MINUTE);
+    await clock.advance(6 * MINUTE);
     expect(started).toContain('backup');
     expect(events).not.toContain('yield');
   });

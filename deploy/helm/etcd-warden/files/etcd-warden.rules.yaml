@@ -50,7 +50,7 @@ groups:
           description: A store has lost backups or changes that retention keeps. They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.
           runbook: docs/alerts.md#etcdwardenbackupslost
       - alert: EtcdWardenBackupsFail
-        expr: max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) etcd_warden_leader == 1) >= 3
+        expr: max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3
         for: 0m
         labels:
           severity: warning
@@ -469,6 +469,15 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: a member's disk is filling up"
           description: A member's disk is filling up. etcd exits when its disk is full. It keeps all WAL files since its last raft snapshot, whatever the size of the database.
           runbook: docs/findings.md#member-disk-filling
+      - alert: EtcdDoctorEndpointSilent
+        expr: max by (cluster) (etcd_warden_finding{code="endpoint-silent"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: a configured endpoint is unreachable'
+          description: A configured endpoint is unreachable. No member advertises this address, and all members respond at other addresses. Clients that use it cannot reach etcd, and every probe of the cluster waits for it.
+          runbook: docs/findings.md#endpoint-silent
       - alert: EtcdDoctorLeaderChanged
         expr: max by (cluster) (etcd_warden_finding{code="leader-changed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -577,15 +586,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: the member list has an outdated peer URL'
           description: The member list has an outdated peer URL. Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.
           runbook: docs/findings.md#peer-url-stale
-      - alert: EtcdDoctorEndpointSilent
-        expr: max by (cluster) (etcd_warden_finding{code="endpoint-silent"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: a configured endpoint is unreachable'
-          description: A configured endpoint is unreachable. No member advertises this address, and all members respond at other addresses. Every probe of the cluster waits for this endpoint.
-          runbook: docs/findings.md#endpoint-silent
       - alert: EtcdDoctorRemovedMember
         expr: max by (cluster) (etcd_warden_finding{code="removed-member"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
