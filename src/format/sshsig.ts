@@ -31,6 +31,11 @@ export function createSigner(key: KeyObject): Signer {
   };
 }
 
+/** Returns the public key that a signature names, without verifying it. */
+export function namedSignerOf(signature: string): string {
+  return publicKeyLine(Buffer.from(signature, 'base64').subarray(RAW_KEY_OFFSET, RAW_KEY_OFFSET + RAW_KEY_LENGTH));
+}
+
 let last: { readonly line: string; readonly key: KeyObject } | undefined;
 
 /**

@@ -126,7 +126,7 @@ test('an encrypted and signed backup in a directory reaches the other hosts', as
   const [recipient] = /age1\w+/.exec(await a.read('/etc/etcd-warden/config.yaml'))!;
   await a.sh(`etcd-warden backup --to /var/tmp/store --recipients ${recipient} --signing-key-file /var/tmp/signing`);
   await put('accident');
-  await b.sh('rm -r /etc/credstore');
+  await b.sh('rm -rf /etc/credstore');
   const plan = await planOf(`--latest --from /var/tmp/store --identity-file ${IDENTITY} --signing-trusted /var/tmp/trusted`);
   expect(plan.members[1]!.restore).toContain("--signing-trusted 'ssh-ed25519 ");
   await follow(plan);

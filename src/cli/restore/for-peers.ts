@@ -14,7 +14,7 @@ import { FROM_ENVIRONMENT, type PortableSource, readPortableSource, TRANSFER_FLA
 
 export async function readPeerSource({ invocation, settings, inputs }: RestoreCall, prepared: PreparedRestore): Promise<PeerSource> {
   const { backup, encrypted } = prepared.request.source;
-  const { shared, segments, hasSignatures } = peerStoresOf(prepared, inputs);
+  const { shared, segments, hasSignatures } = peerStoresOf(prepared, inputs, settings?.signing.trusted ?? []);
   const read = { stores: shared, cluster: backup?.cluster, isEncrypted: encrypted, hasSignatures };
   const portable = await readPortableSource(invocation, settings, read);
   const keys = locateKeys(portable, encrypted);

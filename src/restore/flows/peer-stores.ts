@@ -1,4 +1,5 @@
 /** Decides where the other hosts of a plan read the data. They cannot read a directory on this host. Pure. */
+import { namedSignerOf } from '../../format/sshsig.ts';
 import type { PeerSource } from '../plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 
@@ -9,7 +10,12 @@ interface PeerStores extends Pick<PeerSource, 'segments'> {
   readonly hasSignatures: boolean;
 }
 
-export function peerStoresOf({ request, chosen }: PreparedRestore, { stores, changeStores = stores }: RestoreInputs): PeerStores {
+/** @param trusted the public keys of `signing.trusted` */
+export function peerStoresOf(
+  { request, chosen }: PreparedRestore,
+  { stores, changeStores = stores }: RestoreInputs,
+  trusted: readonly string[],
+): PeerStores {
   const { backup } = request.source;
   const isShared = (name: string): boolean => changeStores.some((store) => store.name === name && store.kind !== 'local');
   const complete = backup?.copies.filter(({ manifest, data }) => manifest === 'present' && data === 'present') ?? [];
@@ -23,9 +29,11 @@ export function peerStoresOf({ request, chosen }: PreparedRestore, { stores, cha
     address: location,
     objects: onlyHere.filter((segment) => segment.stores[0] === name).map(({ key }) => key),
   }));
+  const signature = backup?.manifest.signature;
+  const isManifestSigned = signature !== undefined && trusted.includes(namedSignerOf(signature));
   return {
     shared: [...new Set([...withBackup, ...withSegments])],
     segments: copies.filter(({ objects }) => objects.length > 0),
-    hasSignatures: backup !== undefined && (withBackup.length > 0 || backup.signedLater !== true),
+    hasSignatures: withBackup.length > 0 || isManifestSigned,
   };
 }

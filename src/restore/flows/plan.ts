@@ -77,7 +77,7 @@ export async function runPlan(
       const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs);
       const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
       const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
-      return { prepared, plan: { ...withSurvivor(plan, { ...survivor, isCloned }), ...token }, preview: undefined };
+      return { prepared, plan: { ...withSurvivor(plan, { ...survivor, isCloned, isEtcdRunningHere }), ...token }, preview: undefined };
     }
     const preview = await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
     return { prepared, plan, preview };

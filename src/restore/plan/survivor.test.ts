@@ -45,6 +45,11 @@ describe("the plan to restore from a member's data directory", () => {
     expect(commandsOf(plan(STOPPED), 'fetch')).toContain(SAVED_DATA);
   });
 
+  test("for a copy of the data, stops this host's etcd too, but not the original of a clone", () => {
+    expect(names(plan({ ...STOPPED, isEtcdRunningHere: true })).join()).toContain('stop-others,stop-etcd,save');
+    expect(names(plan({ ...STOPPED, isCloned: true }))).not.toContain('stop-others');
+  });
+
   test('first backs up a running member, and stops it after all other members', () => {
     expect(names(plan(RUNNING)).slice(0, 6)).toEqual(['safety-copy', 'prepare-hosts', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');

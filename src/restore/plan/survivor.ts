@@ -25,6 +25,8 @@ export interface PlannedSurvivor extends Survivor {
   readonly accept: string | undefined;
   /** The data is a copy, and its cluster keeps running at other addresses. */
   readonly isCloned?: boolean;
+  /** A member runs on this host, on this data or on other data. */
+  readonly isEtcdRunningHere?: boolean;
 }
 
 /** Steps that write or copy the file. */
@@ -127,7 +129,7 @@ function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurviv
 }
 
 /** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
-function stopSteps(stop: PlanStep, { name, usedBy, isCloned }: PlannedSurvivor): PlanStep[] {
+function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }: PlannedSurvivor): PlanStep[] {
   const others: PlanStep = {
     ...stop,
     name: 'stop-others',
@@ -141,6 +143,7 @@ function stopSteps(stop: PlanStep, { name, usedBy, isCloned }: PlannedSurvivor):
     ],
   };
   if (stop.name !== 'stop-etcd' || isCloned === true) return [stop];
+  if (usedBy === undefined && isEtcdRunningHere === true) return [others, { ...stop, where: 'this host', member: undefined }];
   return usedBy !== undefined
     ? [
         others,

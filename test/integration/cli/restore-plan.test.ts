@@ -153,6 +153,20 @@ describe('restore --plan', () => {
     expect(text).not.toContain('refused');
   });
 
+  test('keeps a learner stopped that joined after the backup, and restores it once it is a voter', async () => {
+    await using cluster = await startCluster({ minor: '3.6', members: 1, changing: true, growing: true });
+    const taken = join(directory, 'before-growth');
+    const access = ['--endpoints', cluster.endpoints[0]!, '--state-dir', directory];
+    expect((await runInProcess(['backup', '--to', taken, ...access])).code).toBe(0);
+    const plan = async (): Promise<Planned> => (await call('--latest', '--plan', '--from', taken, ...access, '--json')).json();
+    const joined = await cluster.addLearner();
+    expect((await plan()).steps).toContainEqual(expect.objectContaining({ name: 'stop-others', member: joined.name }));
+
+    const [id] = /^\w+(?=,.*true$)/m.exec(await cluster.etcdctl(['member', 'list']))!;
+    await expect.poll(() => cluster.etcdctl(['member', 'promote', id]), { timeout: 30_000 }).toContain('promoted');
+    expect((await plan()).members).toMatchObject([{ name: 'm1' }, { name: joined.name, clientUrls: [joined.endpoint] }]);
+  });
+
   test('shows what would be refused, also in text output', async () => {
     mkdirSync(join(directory, 'nested/member'), { recursive: true });
     const args = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
