@@ -72,6 +72,8 @@ export type OtherCommand =
   | 'rpmbuild'
   | 'buildah'
   | 'netavark'
+  | 'docker'
+  | 'docker-compose'
   | 'aws'
   | 'zsh'
   | 'fish'

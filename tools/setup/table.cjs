@@ -33,6 +33,7 @@ const DEBIAN_BASE = [
   'base-files base-passwd bash bsdutils coreutils dash debianutils diffutils dpkg findutils grep gzip hostname',
   'init-system-helpers libc-bin libstdc++6 mawk perl-base sed tar usr-is-merged util-linux',
 ].flatMap((line) => line.split(' '));
+const DOCKER_LIBRARIES = ['libdevmapper1.02.1', 'libip6tc2', 'libnetfilter-conntrack3', 'libnfnetlink0', 'libnftnl11'];
 const RPM = {
   debian: ['rpm', 'rpm-common'],
   librariesOf: 'rpm',
@@ -191,6 +192,16 @@ const PROGRAMS = {
   buildah: conda('buildah', 'buildah', '1.43.0'),
   // buildah does not start without its network backend, which conda-forge omits.
   netavark: { commands: ['netavark'], debian: ['netavark'], within: ['usr/lib/podman'], install: 'the package netavark' },
+  // The engine runs only on test hosts, which get all files of these packages.
+  docker: {
+    commands: ['docker'],
+    debian: ['docker.io', 'containerd', 'runc', 'tini', 'iptables', 'netbase', ...DOCKER_LIBRARIES],
+    suite: 'bookworm',
+    static: true,
+    install: APT,
+  },
+  // Debian 12 has only Compose 1.
+  'docker-compose': conda('docker-compose', 'docker-compose', '2.40.1'),
   // The completions are tested in these shells.
   zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
   fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },
