@@ -23,6 +23,7 @@ COPY LICENSE deploy/helm/etcd-warden/files/keep-running.cjs program/
 RUN printf '#!/bin/sh\nexec /nodejs/bin/node /app/bin/etcd-warden "$@"\n' > etcd-warden && chmod 755 etcd-warden
 # The image's user must be able to read the files, whatever the umask of the checkout was.
 RUN chmod -R a+rX program && chmod 755 tools/package/etcd-warden-sidecar
+RUN mkdir -m 755 empty
 
 FROM ${TOOLS_IMAGE} AS tools
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static
@@ -35,10 +36,14 @@ COPY --from=tools /usr/share/doc/busybox-static/copyright /usr/share/doc/busybox
 WORKDIR /app
 COPY --from=build /build/program .
 COPY --from=build /build/etcd-warden /build/tools/package/etcd-warden-sidecar /usr/local/bin/
+# Docker gives a new volume the owner of the directory that it is mounted on.
+COPY --from=build --chown=65532:65532 /build/empty /var/lib/etcd-warden
 LABEL org.opencontainers.image.title="etcd-warden" \
       org.opencontainers.image.description="Keeps etcd clusters backed up, restorable and within their quota" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV NODE_ENV=production
+# This selects the warnings and hints for a container.
+ENV ETCD_WARDEN_IN_IMAGE=1
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # A numeric UID lets Kubernetes verify that the user is not root.
 USER 65532:65532

@@ -29,6 +29,12 @@ export const ADVISORY_STEPS = {
     timeoutMs: LOOKUP_TIMEOUT_MS,
     findings: [],
   },
+  volumes: {
+    code: 'volumes-unchecked',
+    failure: 'it is unknown whether the stores are on volumes',
+    timeoutMs: LOOKUP_TIMEOUT_MS,
+    findings: [],
+  },
   'v2-data': {
     code: 'v2-data-unchecked',
     failure: 'it is unknown whether the v2 store has data',

@@ -8,7 +8,7 @@ import type { ObjectStoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
-import { sudoHintFor } from '../util/permission.ts';
+import { permissionHintFor } from '../util/permission.ts';
 import { readBudget } from './read/budget.ts';
 import { isProxyBorrowed, networkEnvironment } from '../util/net/environment.ts';
 
@@ -127,7 +127,7 @@ function readBundle({ from, path }: CaBundle): string {
     return readCertificates(path);
   } catch (error) {
     throw new WardenError('config-invalid', `${from} ${path} cannot be read: ${asError(error).message}`, {
-      hint: sudoHintFor(error),
+      hint: permissionHintFor(error),
       cause: error,
     });
   }

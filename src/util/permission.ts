@@ -1,5 +1,7 @@
 /** Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes. */
 import { isErrno } from './errno.ts';
+import { isStandaloneContainer } from './container.ts';
+import { command } from './quote.ts';
 
 export const SUDO_HINT = 'run the command with sudo';
 
@@ -7,13 +9,26 @@ export function isDenied(error: unknown): boolean {
   return isErrno(error, 'EACCES', 'EPERM');
 }
 
-/** False for root, in our systemd units, which have a state directory, and in pods. */
+/** False for root, in our systemd units, which have a state directory, and in containers. */
 export function canUseSudo(env: NodeJS.ProcessEnv = process.env, uid = process.geteuid?.() ?? 0): boolean {
   const isService = env['STATE_DIRECTORY'] !== undefined || env['KUBERNETES_SERVICE_HOST'] !== undefined;
-  return uid !== 0 && !isService;
+  return uid !== 0 && !isService && !isStandaloneContainer(env);
 }
 
-/** Returns the hint for a file that cannot be read, if sudo helps. */
-export function sudoHintFor(error: unknown): string | undefined {
-  return isDenied(error) && canUseSudo() ? SUDO_HINT : undefined;
+/** Says how to get access to a file. Returns undefined for root, a service and a pod. */
+export function permissionHint(env: NodeJS.ProcessEnv = process.env, uid = process.geteuid?.() ?? 0): string | undefined {
+  if (uid !== 0 && isStandaloneContainer(env))
+    return `this container runs as UID ${uid}: on the host, \`chown ${uid}\` what is mounted there, or set \`user:\` (--user) to its owner`;
+  return canUseSudo(env, uid) ? SUDO_HINT : undefined;
+}
+
+/** Returns {@link permissionHint} if the error is a denied access. */
+export function permissionHintFor(error: unknown): string | undefined {
+  return isDenied(error) ? permissionHint() : undefined;
+}
+
+/** Says how to hide a file from other users. A container that does not own the file would lose its access too. */
+export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = process.geteuid?.() ?? 0): string {
+  if (!isStandaloneContainer(env)) return `run \`${command('chmod', '600', path)}\``;
+  return `on the host, run \`chown ${uid}\` and \`chmod 600\` on the file that is mounted there`;
 }

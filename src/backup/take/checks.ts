@@ -22,6 +22,7 @@ import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
 import { hasClientRecords } from './snapshot/client-records.ts';
 import { advise } from './advise.ts';
+import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
 
 export interface RunningChecks {
   /** Compares the snapshot with earlier backups and the change log. */
@@ -54,6 +55,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
   // These read a file for every process and query every member, so the stream does not wait for them.
   const advised = Promise.allSettled([
     advise(run, 'shared-device', () => warnOfSharedDevice(run, directory)),
+    advise(run, 'volumes', () => warnOfMissingVolumes(run)),
     advise(run, 'v2-data', (limited) => warnOfV2Data(run, limited)),
   ]);
   const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
@@ -99,6 +101,13 @@ async function warnOfSharedDevice({ cluster, view, warnings, context }: Snapshot
   warnings.push({ code: 'shared-device', message: warning });
   // On a host with one disk, this holds for every backup. `backup` and `doctor` show it as a warning.
   context.logger.info({ code: 'shared-device' }, warning);
+}
+
+async function warnOfMissingVolumes({ destinations, warn }: SnapshotRun): Promise<void> {
+  for (const { name, location } of destinations.ready.filter(({ kind }) => kind === 'local')) {
+    const warning = await findNoVolumeWarning(name, location);
+    if (warning !== undefined) warn('store-ephemeral', `${warning}: mount a volume there, or use a bucket`);
+  }
 }
 
 async function warnOfV2Data({ access, view, warn }: SnapshotRun, signal: AbortSignal): Promise<void> {

@@ -22,7 +22,7 @@ import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';
 import { orUndefined } from '../../util/fallback.ts';
-import { sudoHintFor } from '../../util/permission.ts';
+import { permissionHintFor } from '../../util/permission.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 const PROGRESS_BYTES = 64 * CHUNK_BYTES;
@@ -65,7 +65,7 @@ export async function explainLog(
   } catch (error) {
     const { code, syscall } = error as NodeJS.ErrnoException;
     if (code === undefined || syscall === undefined) throw error;
-    throw usageError(`cannot read the log ${file}: ${readFailure(error)}`, sudoHintFor(error));
+    throw usageError(`cannot read the log ${file}: ${readFailure(error)}`, permissionHintFor(error));
   } finally {
     input.destroy();
   }

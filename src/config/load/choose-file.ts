@@ -4,9 +4,10 @@ import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
 import type { Environment, Flags } from './given-values.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
-import { isDenied, SUDO_HINT } from '../../util/permission.ts';
+import { isDenied, permissionHint, SUDO_HINT } from '../../util/permission.ts';
 import { type ConfigProblem, unreadable } from './problems.ts';
 import { DEFAULT_FILE } from './default-file.ts';
+import { isStandaloneContainer } from '../../util/container.ts';
 
 export interface ChosenFile {
   /** An absolute path. */
@@ -33,7 +34,8 @@ export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadC
     if (found === undefined) return undefined;
     // The file may not exist, and the environment may have all settings.
     if (found.kind === 'unknown') {
-      const advice = isDenied(found.error) ? `; to use it, ${SUDO_HINT}` : '';
+      const remedy = isStandaloneContainer(env) ? permissionHint(env) : `to use it, ${SUDO_HINT}`;
+      const advice = isDenied(found.error) && remedy !== undefined ? `; ${remedy}` : '';
       warnings.push(`${DEFAULT_FILE} is not used: ${readFailure(found.error)}${advice}`);
       return undefined;
     }

@@ -1,5 +1,4 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
-import { command } from '../../util/quote.ts';
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';
 import type { ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
@@ -14,6 +13,7 @@ import type { Entry } from './schema.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { Config, StoreConfig } from '../types.ts';
 import type { FileContent } from './yaml-file.ts';
+import { howToMakePrivate } from '../../util/permission.ts';
 
 interface LoadContext {
   readonly flags: Flags;
@@ -148,7 +148,7 @@ export function checkFileAccess(loading: LoadContext, path: string, secrets: rea
     path: '',
     origin: { kind: 'file', path, line: 0 },
     expected: `a file that other users cannot read, because it contains ${names}`,
-    suggestion: `run \`${command('chmod', '600', path)}\`, or move the secret into its own file (${secrets[0]!.option.path}File)`,
+    suggestion: `${howToMakePrivate(path, loading.env)}, or move the secret into its own file (${secrets[0]!.option.path}File)`,
   });
 }
 

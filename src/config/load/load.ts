@@ -25,7 +25,8 @@ import { nameFor, readStoreChoices, storeAt, type StoreChoice } from './store-se
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import { unexpandedValuesOf, withUnexpanded } from './unexpanded.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
-import { canUseSudo } from '../../util/permission.ts';
+import { permissionHint } from '../../util/permission.ts';
+import { isStandaloneContainer } from '../../util/container.ts';
 
 export interface LoadInput {
   /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
@@ -207,7 +208,7 @@ function configErrorOf(loading: LoadContext, file: ConfigFile | undefined): Conf
   const { problems, env, uid } = loading;
   const customPath = file?.path === DEFAULT_FILE ? undefined : file?.path;
   const explained = withUnexpanded(withLookAlikes(problems, file), loading, file);
-  return new ConfigError(withoutDuplicates(explained), customPath, canUseSudo(env, uid));
+  return new ConfigError(withoutDuplicates(explained), customPath, permissionHint(env, uid));
 }
 
 /** Two checks can report the same mistake. */
@@ -244,7 +245,12 @@ function loadDaemon(loading: LoadContext, content: FileContent | undefined): Ret
   if (state !== '' && !given.has('stateDir'))
     given.set('stateDir', { value: state, origin: { kind: 'environment', name: 'STATE_DIRECTORY' } });
   const section = openSection(loading, 'daemon', undefined, given, { use: 'daemon', fileless: content === undefined, stores: [] });
-  section.setDefault('stateDir', defaultStateDir(env, uid));
+  const isTemporary = !given.has('stateDir') && lacksHome(loading);
+  if (isTemporary)
+    loading.warnings.push(
+      `UID ${uid} has no home directory in this container, so its state is in ${TEMPORARY_STATE_DIR}: set --state-dir (ETCD_WARDEN_STATE_DIR) to a directory on a volume`,
+    );
+  section.setDefault('stateDir', isTemporary ? TEMPORARY_STATE_DIR : defaultStateDir(env, uid));
   const daemon = buildDaemon(section);
   const isShown = ({ option, origin }: Entry): boolean => daemon.watch || origin.kind !== 'default' || !option.path.startsWith(WATCHED);
   loading.entries.push(...[...section.entries.values()].filter(isShown));
@@ -256,6 +262,13 @@ function loadWatched(loading: LoadContext, content: FileContent | undefined, sto
   const given = watchedGiven(content?.daemon.given ?? new Map());
   const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
   return { ...buildCluster('watched', section), endpoints: [] };
+}
+
+const TEMPORARY_STATE_DIR = '/tmp/etcd-warden';
+
+/** Docker sets HOME to `/` for a user that the image does not know. That user can write there only if a volume is mounted. */
+function lacksHome({ env, uid, files }: LoadContext): boolean {
+  return isStandaloneContainer(env) && defaultStateDir(env, uid).startsWith('/.local/') && files.stat('/.local') === undefined;
 }
 
 /** An empty or relative `XDG_STATE_HOME` counts as unset (XDG Base Directory Specification). */

@@ -2,7 +2,7 @@
 import { WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
 import type { Origin } from '../options/option.ts';
-import { isDenied, SUDO_HINT } from '../../util/permission.ts';
+import { isDenied } from '../../util/permission.ts';
 import { readFailure } from './file-access.ts';
 
 export interface ConfigProblem {
@@ -30,11 +30,11 @@ export class ConfigError extends WardenError {
 
   /**
    * @param file the configuration file, if it is not the default one
-   * @param canUseSudo whether an operator runs the command without root
+   * @param deniedHint how this user can get access to a file, if that is known
    */
-  constructor(problems: readonly ConfigProblem[], file?: string, canUseSudo = false) {
+  constructor(problems: readonly ConfigProblem[], file?: string, deniedHint?: string) {
     const isUsage = problems.every((problem) => problem.origin.kind === 'flag');
-    const denial = canUseSudo ? describeDenial(problems) : undefined;
+    const denial = deniedHint === undefined ? undefined : describeDenial(problems, deniedHint);
     const { message, hint } = denial ?? describeProblems(problems, isUsage, file);
     super(isUsage ? 'usage' : 'config-invalid', message, { hint });
     this.name = 'ConfigError';
@@ -48,10 +48,10 @@ interface ErrorText {
 }
 
 /** Nothing may be wrong with the configuration, and other problems may only result from the unread files. */
-function describeDenial(problems: readonly ConfigProblem[]): ErrorText | undefined {
+function describeDenial(problems: readonly ConfigProblem[], hint: string): ErrorText | undefined {
   const files = new Set(problems.flatMap(({ deniedFile }) => deniedFile ?? []));
   if (files.size === 0) return undefined;
-  return { message: `this user has no permission to read ${[...files].join(', ')}`, hint: SUDO_HINT };
+  return { message: `this user has no permission to read ${[...files].join(', ')}`, hint };
 }
 
 function describeProblems(problems: readonly ConfigProblem[], isUsage: boolean, file: string | undefined): ErrorText {

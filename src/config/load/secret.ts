@@ -6,7 +6,6 @@ import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
-import { command } from '../../util/quote.ts';
 import { readFailure, type FileAccess } from './file-access.ts';
 import type { SecretValidator } from '../formats/secret-validators.ts';
 import type { Origin } from '../options/option.ts';
@@ -14,7 +13,7 @@ import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { Secret, SecretSource } from '../values.ts';
-import { isDenied, sudoHintFor } from '../../util/permission.ts';
+import { howToMakePrivate, isDenied, permissionHintFor } from '../../util/permission.ts';
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -52,7 +51,7 @@ class DeniedSecret extends WardenError {
   readonly file: string;
 
   constructor(file: string, origin: string, error: unknown) {
-    super('config-invalid', `the secret from ${origin} cannot be read: ${readFailure(error)}`, { hint: sudoHintFor(error) });
+    super('config-invalid', `the secret from ${origin} cannot be read: ${readFailure(error)}`, { hint: permissionHintFor(error) });
     this.file = file;
   }
 }
@@ -269,7 +268,7 @@ function fail(origin: string, reason: string): never {
 function warnWhenReadable(path: string, option: string, context: SecretContext): void {
   const fileInfo = context.files.stat(path);
   if (fileInfo?.kind === 'file' && (fileInfo.mode & 0o004) !== 0) {
-    context.warnings.push(`${option}: every user on this host can read ${path}; run \`${command('chmod', '600', path)}\``);
+    context.warnings.push(`${option}: every user on this host can read ${path}; ${howToMakePrivate(path, context.env)}`);
   }
 }
 

@@ -9,9 +9,9 @@ import { type StuckProcess, stuckProcessText, hungText } from '../../store/local
 import type { HungDisk } from './disk-monitor.ts';
 import { NO_CLUSTER, type JobKind } from './registry.ts';
 
-/** Node reads some of these only at process start. Others tell a job that it runs in the service or a pod. The last ones are for tests. */
+/** Node reads some of these only at process start. Others tell a job that it runs in the service or a container. The last ones are for tests. */
 const INHERITED =
-  /^(PATH|HOME|USER|LOGNAME|LANG|LC_\w+|TZ|TMPDIR|SSL_CERT_FILE|SSL_CERT_DIR|REQUESTS_CA_BUNDLE|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE|NODE_COMPILE_CACHE|XDG_(CACHE|CONFIG|STATE|DATA|RUNTIME)_(HOME|DIR)|(STATE|CREDENTIALS)_DIRECTORY|INVOCATION_ID|KUBERNETES_SERVICE_HOST|ETCD_WARDEN_(CRASH_AT|TEST))$/;
+  /^(PATH|HOME|USER|LOGNAME|LANG|LC_\w+|TZ|TMPDIR|SSL_CERT_FILE|SSL_CERT_DIR|REQUESTS_CA_BUNDLE|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE|NODE_COMPILE_CACHE|XDG_(CACHE|CONFIG|STATE|DATA|RUNTIME)_(HOME|DIR)|(STATE|CREDENTIALS)_DIRECTORY|INVOCATION_ID|KUBERNETES_SERVICE_HOST|ETCD_WARDEN_(IN_IMAGE|CRASH_AT|TEST))$/;
 
 /** Credentials and proxies for object stores. IDENTITY_*, IMDS_* and MSI_* locate the managed identity of an Azure host. */
 const OVER_IPC =

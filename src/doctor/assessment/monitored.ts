@@ -23,6 +23,7 @@ const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
   'backups-hidden',
   'old-versions-stay',
   'shared-device',
+  'store-ephemeral',
   'writes-left-behind',
 ] satisfies (keyof typeof BACKUP_FINDINGS)[]);
 /** The daemon evaluates these itself, so the results of an older doctor run do not count. */

@@ -9,6 +9,7 @@ import type { Finding, CheckContext } from '../types.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';
 import { evaluateVersioning, type BucketFacts } from './old-versions.ts';
 import { findSharedDevices } from './shared-devices.ts';
+import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
 
 export interface StoreSettings {
   readonly findings: readonly Finding[];
@@ -52,12 +53,22 @@ export async function inspectStoreSettings(
     checkContext.state.learned.backups = { backup: checkContext.newestBackup, value: [...passed] };
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
   findings.push(...(await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] })));
+  findings.push(...(await findEphemeralStores(stores)));
   return {
     findings,
     gaps: [...buckets.values()].flatMap(({ gaps }) => gaps),
     notes: inspected.flatMap(({ unchecked }) => unchecked),
     buckets,
   };
+}
+
+async function findEphemeralStores(stores: readonly StoreConfig[]): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const store of stores) {
+    const measured = store.type === 'local' ? await findNoVolumeWarning(store.name, store.path) : undefined;
+    if (measured !== undefined) findings.push({ code: 'store-ephemeral', subject: store.name, measured });
+  }
+  return findings;
 }
 
 /** Other checks report a store that cannot be opened. */

@@ -14,7 +14,7 @@ import { type CertificateFault, clientCertificateFault } from '../../util/net/cl
 import { orUndefined } from '../../util/fallback.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
-import { sudoHintFor } from '../../util/permission.ts';
+import { permissionHintFor } from '../../util/permission.ts';
 
 type TlsAccess = NonNullable<ClusterAccess['tls']>;
 
@@ -154,7 +154,7 @@ function read<T>(what: string, file: string | undefined, reader: (file: string) 
     return reader(file);
   } catch (error) {
     throw new WardenError('tls-failed', `the ${what} file ${file} cannot be read: ${asError(error).message}`, {
-      hint: sudoHintFor(error),
+      hint: permissionHintFor(error),
       cause: error,
     });
   }

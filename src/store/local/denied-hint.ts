@@ -2,6 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { canUseSudo, SUDO_HINT } from '../../util/permission.ts';
+import { isStandaloneContainer } from '../../util/container.ts';
 
 export interface Denial {
   /** The file or directory that was denied. */
@@ -10,6 +11,7 @@ export interface Denial {
   /** The owner of the store. Undefined if the store does not exist, or is in a closed directory. */
   readonly owner: number | undefined;
   readonly canUseSudo: boolean;
+  readonly isInContainer?: boolean;
 }
 
 /** @param store the root of the store */
@@ -17,11 +19,13 @@ export async function readDenial({ syscall, path }: NodeJS.ErrnoException, store
   // A directory that could not be created has no owner, so name its parent.
   const denied = syscall === 'mkdir' && path !== undefined ? dirname(path) : (path ?? store);
   const found = await stat(store).catch(() => undefined);
-  return { path: denied, uid: process.geteuid?.() ?? 0, owner: found?.uid, canUseSudo: canUseSudo() };
+  return { path: denied, uid: process.geteuid?.() ?? 0, owner: found?.uid, canUseSudo: canUseSudo(), isInContainer: isStandaloneContainer() };
 }
 
 export function deniedHintOf(denial: Denial): string {
   const { path, uid, owner } = denial;
+  if (denial.isInContainer === true)
+    return `this container runs as UID ${uid}, which may not use ${path}: mount a directory for the store and \`chown -R ${uid}\` it on the host, or set \`user:\` (--user) to its owner`;
   const isForeign = owner !== uid;
   if (isForeign && uid === 0) {
     const asOwner = owner === undefined ? 'as the owner of the store' : `with \`sudo -u '#${owner}'\``;

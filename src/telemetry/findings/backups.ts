@@ -269,6 +269,12 @@ export const BACKUP_FINDINGS = {
     why: 'The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.',
     act: 'Add a lifecycle rule that expires noncurrent versions: docs/stores.md.',
   },
+  'store-ephemeral': {
+    verdict: 'warn',
+    title: 'backups are on no volume',
+    why: "The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.",
+    act: 'Copy the backups out with `docker cp`. Then mount a volume at the path of the store, or use a bucket: docs/tutorial-compose.md.',
+  },
   'shared-device': {
     verdict: 'warn',
     title: 'backups are on the same disk as etcd',

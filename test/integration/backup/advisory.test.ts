@@ -19,6 +19,7 @@ import { StoreSpace } from '../../../src/backup/take/space.ts';
 import * as confirm from '../../../src/backup/take/stores/confirm.ts';
 import * as manifests from '../../../src/format/manifest.ts';
 import * as sharedDevice from '../../../src/platform/shared-device.ts';
+import * as noVolume from '../../../src/store/local/no-volume.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { product } from '../../support/product.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
@@ -27,6 +28,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 const ADVISING: Record<AdvisoryStep, () => MockInstance> = {
   leftovers: () => vi.spyOn(sweep, 'sweepListed'),
   'shared-device': () => vi.spyOn(sharedDevice, 'findSharedDeviceWarning'),
+  volumes: () => vi.spyOn(noVolume, 'findNoVolumeWarning'),
   'v2-data': () => vi.spyOn(v2Data, 'findV2Data'),
   'host-files': () => vi.spyOn(completeness, 'findFilesGap'),
   'encryption-keys': () => vi.spyOn(requirements, 'findRequirements'),

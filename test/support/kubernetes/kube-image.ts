@@ -141,7 +141,8 @@ async function runInstruction(
       mkdirSync(inside('.'), { recursive: true });
       return;
     case 'COPY': {
-      const [, from, args = ''] = /^(?:--from=(\S+) )?(.*)$/.exec(rest) ?? [];
+      // Only the tests with a real image builder see the effect of --chown.
+      const [, from, args = ''] = /^(?:--from=(\S+) )?(?:--chown=\S+ )?(.*)$/.exec(rest) ?? [];
       const paths = args.split(' ');
       const target = paths.pop()!;
       for (const path of paths) {

@@ -19,6 +19,7 @@ import { checkOwner, resolveOwner } from './owner.ts';
 import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './location.ts';
 import { WAL_FILE_BYTES } from './wal.ts';
 import { memberText } from '../../../util/names.ts';
+import { rootContainerHint } from '../../../util/container.ts';
 
 export interface CheckOptions {
   /** The size of the database. Every target needs this much space. */
@@ -104,7 +105,7 @@ async function checkLocation(location: TargetLocation, { replace, isStoppedFirst
     if ((await findWriteObstacle(each.buildDirectory)) !== undefined)
       throw refused(
         `cannot create ${each.path}: the current user (${process.geteuid?.()}) has no write permission for ${each.buildDirectory}`,
-        'run the restore as root, or restore to a directory that you own and move the result',
+        rootContainerHint() ?? 'run the restore as root, or restore to a directory that you own and move the result',
       );
     checkOwner(each.path, await resolveOwner(each, owner));
   }

@@ -15,6 +15,7 @@ import { command } from '../../../util/quote.ts';
 import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
 import type { BuildTarget } from '../types.ts';
 import { isErrno } from '../../../util/errno.ts';
+import { isOnNoVolume, isStandaloneContainer, rootContainerHint } from '../../../util/container.ts';
 
 export interface Directory {
   /** The path with symbolic links resolved. */
@@ -42,7 +43,7 @@ export interface TargetLocation {
   readonly wal: Directory | undefined;
   /** Relative path of the WAL in the data directory, when `wal` is undefined. */
   readonly walInside: string;
-  /** The record is next to the data directory, or inside it if the parent is read-only, as in a container with a volume. */
+  /** The record is next to the data directory, or inside it if the parent is read-only, or disappears with the container. */
   readonly recordPath: string;
 }
 
@@ -78,7 +79,7 @@ export async function resolveLocation(target: BuildTarget, needed: readonly Need
     );
   const renamed = data.built === 'beside' ? dataPath : join(dataPath, 'member');
   const together = walPath === undefined || isWithin(walPath, renamed);
-  const recordDirectory = (await findWriteObstacle(dirname(dataPath))) === undefined ? dirname(dataPath) : dataPath;
+  const recordDirectory = await chooseRecordDirectory(data);
   return {
     target,
     needed,
@@ -87,6 +88,13 @@ export async function resolveLocation(target: BuildTarget, needed: readonly Need
     walInside: walPath === undefined ? join('member', 'wal') : relative(dataPath, walPath),
     recordPath: join(recordDirectory, `${basename(dataPath)}${RECORD_SUFFIX}`),
   };
+}
+
+async function chooseRecordDirectory({ path, built }: Directory): Promise<string> {
+  const parent = dirname(path);
+  const isParentEphemeral = built === 'inside' && isStandaloneContainer() && (await isOnNoVolume(parent));
+  const isParentWritable = (await findWriteObstacle(parent)) === undefined;
+  return isParentWritable && !isParentEphemeral ? parent : path;
 }
 
 type Kind = 'data directory' | 'WAL directory';
@@ -177,6 +185,6 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
 
 function notReadable(kind: Kind, path: string): (error: unknown) => never {
   return (error) => {
-    throw refused(`cannot read the ${kind} ${path}: ${asError(error).message}`, 'run the restore as the etcd user, or as root');
+    throw refused(`cannot read the ${kind} ${path}: ${asError(error).message}`, rootContainerHint() ?? 'run the restore as the etcd user, or as root');
   };
 }

@@ -7,6 +7,7 @@ import { command, quote } from '../../../util/quote.ts';
 import { runBinary } from '../../../util/run-binary.ts';
 import type { BuildRequest } from '../types.ts';
 import type { Directory } from './location.ts';
+import { isStandaloneContainer, rootContainerHint } from '../../../util/container.ts';
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
 const LOOKUP_TIMEOUT_MS = 5_000;
@@ -64,8 +65,14 @@ export async function findOwnerWarnings(
   { owner: wanted, etcdUser }: Pick<BuildRequest, 'owner' | 'etcdUser'>,
 ): Promise<string[]> {
   const { path, built, existing } = directory;
-  if (existing === undefined || !isRoot()) return [];
   const { uid, gid } = await resolveOwner(directory, wanted, etcdUser);
+  const isUserKnown = (wanted ?? etcdUser ?? (await findDataOwner(path))) !== undefined;
+  // A container cannot see the user of etcd's container, and a new volume does not show it.
+  if (isStandaloneContainer() && !isUserKnown)
+    return [
+      `only UID ${uid} and root may read the restored data. If etcd runs as another user, such as 1001 in Bitnami's image, repeat the restore with --owner UID --replace before you start it`,
+    ];
+  if (existing === undefined || !isRoot()) return [];
 
   // A mount point keeps its owner, and etcd checks at its start that it may write there.
   const isLockedOut = built === 'inside' && uid !== 0 && uid !== existing.uid && !isShared(existing);
@@ -74,7 +81,6 @@ export async function findOwnerWarnings(
 
   // Many hosts give each user a group, so only root's directories are shared through their group.
   const isOpen = existing.uid === 0 ? isShared(existing) : (existing.mode & constants.S_IWOTH) !== 0;
-  const isUserKnown = (wanted ?? etcdUser ?? (await findDataOwner(path))) !== undefined;
   if (!isOpen || isUserKnown) return [];
   return [
     `other users may write to ${path}, but only user ${uid} may read the restored data. If etcd runs as another user, as in many containers, run \`chown -R USER ${quote(path)}\` before you start it`,
@@ -86,6 +92,6 @@ export function checkOwner(path: string, owner: Owner): void {
   const { uid, gid } = owner;
   throw refused(
     `${path} must belong to user ${uid} and group ${gid}, but the current user (${process.getuid?.()}) is not permitted to change file ownership`,
-    `run the restore as root, or as that user: sudo -u '#${uid}' etcd-warden restore ...`,
+    rootContainerHint() ?? `run the restore as root, or as that user: sudo -u '#${uid}' etcd-warden restore ...`,
   );
 }

@@ -1,0 +1,46 @@
+/** Says whether this process runs in our container image, and which of its files disappear with the container. */
+import { realpath } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { type Mount, mountOf, readMounts } from './mounts.ts';
+
+export const COMPOSE_TUTORIAL = 'docs/tutorial-compose.md';
+
+/** The Dockerfile sets this variable. Other containers may be whole hosts, whose files last. */
+function isInImage(env: NodeJS.ProcessEnv): boolean {
+  return env['ETCD_WARDEN_IN_IMAGE'] === '1';
+}
+
+/** Whether this is our image outside Kubernetes, as under Docker or Podman. */
+export function isStandaloneContainer(env: NodeJS.ProcessEnv = process.env): boolean {
+  return isInImage(env) && (env['KUBERNETES_SERVICE_HOST'] ?? '') === '';
+}
+
+/** Returns the hint for a restore that lacks permissions. Undefined outside a standalone container, and for root. */
+export function rootContainerHint(): string | undefined {
+  const uid = process.geteuid?.() ?? 0;
+  if (uid === 0 || !isStandaloneContainer()) return undefined;
+  return `this container runs as UID ${uid}: restore in one with \`user: '0'\` (--user 0) and etcd's volume, as in ${COMPOSE_TUTORIAL}`;
+}
+
+/**
+ * Whether the files in a directory disappear with the container. Always false outside our image.
+ * @param directory need not exist yet
+ * @param mounts replaces the mount table in tests
+ */
+export async function isOnNoVolume(directory: string, env = process.env, mounts?: readonly Mount[]): Promise<boolean> {
+  if (!isInImage(env)) return false;
+  const table = mounts ?? (await readMounts());
+  // A volume may be a hung network share, so it is not touched. Any other path may be a link to a volume.
+  return isEphemeral(mountOf(resolve(directory), table), env) && isEphemeral(mountOf(await resolveExisting(directory), table), env);
+}
+
+function isEphemeral(mount: Mount | undefined, env: NodeJS.ProcessEnv): boolean {
+  // In a pod, a tmpfs is a volume that outlasts the container.
+  const isOwnTmpfs = mount?.type === 'tmpfs' && mount.source === '/' && isStandaloneContainer(env);
+  return mount?.path === '/' || isOwnTmpfs;
+}
+
+/** Resolves the links of the nearest directory that exists. */
+function resolveExisting(path: string): Promise<string> {
+  return realpath(path).catch(() => (path === dirname(path) ? path : resolveExisting(dirname(path))));
+}
