@@ -12,6 +12,7 @@ import { knownQuotaOf } from './quota-setting.ts';
 import type { RancherNode } from './rancher-node.ts';
 import { configFileOf, settingOf } from './settings.ts';
 import { memberText } from '../util/names.ts';
+import { isStandaloneContainer } from '../util/container.ts';
 
 /** How one member runs. */
 export interface MemberSetup {
@@ -29,6 +30,7 @@ export interface MemberSetup {
   /** The client URLs that the unit, static pod or container advertises and listens on. */
   readonly clients?: Pick<Launch, 'clientUrls' | 'listenClientUrls'>;
   readonly isRunning?: true;
+  readonly container?: EtcdInstance['container'];
   /** The `quota-backend-bytes` of an etcd that no unit or manifest starts. */
   readonly quota?: string | undefined;
   /** The quota of the next start, on any platform. Undefined if it is unknown. */
@@ -71,8 +73,9 @@ export interface PlatformQuery extends WantedCluster {
 /** The data directory that kubeadm and most distribution packages start etcd with. */
 export const USUAL_DATA_DIR = '/var/lib/etcd';
 
-/** Whether `recover` can act on the members' hosts. It may, if this host does not show how they run. */
+/** Whether `recover` can act on the members' hosts. It may, if this host does not show how they run, unless it is a container itself. */
 export function mayRecover(host: DetectedPlatform | undefined): boolean {
+  if (isStandaloneContainer() && (host?.platform ?? 'plain') === 'plain') return false;
   if (host === undefined || (host.platform === 'plain' && host.local === undefined)) return true;
   return (host.platform === 'kubeadm' || host.platform === 'systemd') && host.openshift !== true;
 }
@@ -159,7 +162,8 @@ async function chooseMatches(
   if (named.length > 0) return (ofPlatform.length > 0 ? ofPlatform : named).map(chosen);
   // These platforms can have any number of etcds. One with another cluster's data in another directory is not meant.
   const isOpen = (given === 'systemd' || given === 'docker') && (query.dataDirs ?? []).length > 0;
-  const possible = ofPlatform.filter((instance) => !isOpen || !isForeign(instance, query));
+  const eligible = ofPlatform.filter(({ isUnproved }) => isUnproved !== true);
+  const possible = eligible.filter((instance) => !isOpen || !isForeign(instance, query));
   // Any process counts as plain, so that word names no instance.
   return given === 'plain' ? [] : possible.map((instance) => ({ ...chosen(instance), ...(possible.length > 1 && { member: undefined }) }));
 }
@@ -240,6 +244,7 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
         }
       : {}),
     ...(next !== undefined && { clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls } }),
+    ...(instance.container !== undefined && { container: instance.container }),
     ...(instance.running !== undefined && { isRunning: true }),
     ...(platform === 'plain' && { quota: settingOf(effective, 'quota-backend-bytes') }),
     quotaBytes: knownQuotaOf(next ?? effective),

@@ -12,6 +12,7 @@ import type { DiskLocation } from './candidates/types.ts';
 import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
 import { DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './build/targets.ts';
 import type { BuildTarget, NewCluster } from './build/types.ts';
+import { findContainerNotes, findUnprovedDoubt } from './own-etcd/doubt.ts';
 
 export interface LocationOptions {
   readonly purpose: RestorePurpose;
@@ -55,14 +56,16 @@ export async function locateMembers(
   cluster: NewCluster,
   signal: AbortSignal,
 ): Promise<Locations> {
-  const platform = await detectPlatform(platformQueryOf(options, old, cluster), signal);
+  const query = platformQueryOf(options, old, cluster);
+  const platform = await detectPlatform(query, signal);
   const needsDirectory = usesEtcdDirectories(options, platform) && PLATFORM_TABLE[platform.platform].rancher === undefined;
   const isDirectoryUnknown = needsDirectory && fallbackOf(platform, options.foundIn) === undefined;
+  const doubt = platform.doubt && refused(platform.doubt.message, platform.doubt.hint);
   return {
     platform,
     targetsOf: (names) => resolveTargets(names, (name) => directoriesOf(name, options, platform), options.directory),
-    doubt: needsDirectory && platform.doubt ? refused(platform.doubt.message, platform.doubt.hint) : undefined,
-    planNotes: notesOf(platform, isDirectoryUnknown),
+    doubt: needsDirectory ? (doubt ?? (await findUnprovedDoubt(query, platform, signal))) : undefined,
+    planNotes: [...notesOf(platform, isDirectoryUnknown), ...(await findContainerNotes(platform))],
   };
 }
 
@@ -177,12 +180,14 @@ export function planTargets(
       const kept = hasNewAddress ? undefined : clients;
       const clientUrls = oldClientUrls ?? kept?.clientUrls;
       const setup = own ?? (isSuccessor ? platform : setupOnOtherHost(platform, member));
+      const container = isSuccessor ? platform.container : own?.container;
       return {
         ...target,
         here,
         clientUrls: clientUrls?.length === 0 ? undefined : clientUrls,
         ...(kept !== undefined && kept.listenClientUrls.length > 0 && { listenClientUrls: kept.listenClientUrls }),
         ...(hasNewAddress && clients !== undefined && { formerListenClientUrls: clients.listenClientUrls }),
+        ...(container !== undefined && { container }),
         occupied: here ? await isOccupied(target.dataDir) : undefined,
         ...(await compareDirectories(target, { ...setup, ...setup.doubted })),
       };

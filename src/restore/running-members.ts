@@ -22,6 +22,7 @@ import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
 import { majority } from '../etcd/cluster/voters.ts';
 import type { NewCluster } from './build/types.ts';
+import { isGeneric } from '../platform/instances/match.ts';
 
 export interface RunningOptions {
   readonly cluster: NewCluster;
@@ -31,6 +32,8 @@ export interface RunningOptions {
   readonly access: ClusterAccess | undefined;
   /** The peer URLs that may get the client certificate. Default: all. */
   readonly authenticateTo?: readonly string[] | undefined;
+  /** The members are containers, so a loopback peer URL would lead to another etcd of this host. */
+  readonly hasOwnLoopback?: boolean;
   /** The generations of the cluster that the data comes from, in hexadecimal. */
   readonly ownIds?: readonly string[] | undefined;
   readonly signal: AbortSignal;
@@ -60,12 +63,13 @@ export async function checkRunningMembers(options: RunningOptions): Promise<Runn
   return { ...evaluateRunningMembers(options.cluster, options.targets, found, options.ownIds), found, running };
 }
 
-export async function findRunningMembers({ cluster, targets, access, authenticateTo, signal }: RunningOptions): Promise<RunningMembers> {
+export async function findRunningMembers({ cluster, targets, access, authenticateTo, hasOwnLoopback, signal }: RunningOptions): Promise<RunningMembers> {
   const limits = { signal, timeoutMs: PROBE_TIMEOUT_MS };
   const urls = cluster.members.filter(({ name }) => targets.includes(name)).flatMap(({ peerUrls }) => peerUrls);
   const isTrusted = cluster.members.every(({ peerUrls }) => peerUrls.every((url) => authenticateTo?.includes(url) !== false));
+  const reachable = cluster.members.filter(({ peerUrls }) => hasOwnLoopback !== true || !peerUrls.every(isGeneric));
   const [peers, endpoints, own, listening] = await Promise.all([
-    probePeers(cluster.members, isTrusted ? access?.tls : undefined, limits),
+    probePeers(reachable, isTrusted ? access?.tls : undefined, limits),
     access === undefined ? [] : probeEndpoints(access, limits),
     Promise.all(urls.map((url) => resolvesToThisHost(url, limits))),
     Promise.all((access?.endpoints ?? []).map((endpoint) => isListening(endpoint, limits).catch(() => false))),

@@ -43,7 +43,7 @@ export function candidatesText(
   return [
     `This plan uses the newest data that was found: ${why}.`,
     unknown !== undefined &&
-      `warning: a running member may have newer data: ${unknown}. Before you stop anything, name its client URL with --endpoints, or ${otherCheck}.`,
+      `warning: a running member may have newer data: ${unknown}. It is unknown whether the cluster has quorum. Before you stop anything, name its client URL with --endpoints, or ${otherCheck}.`,
     open.map(({ name, place }) => [
       `warning: the disk of ${memberText(name)} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',

@@ -2,7 +2,6 @@
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
-import { listInstances } from '../../platform/instances/list.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { chooseData } from '../../restore/candidates/choose.ts';
@@ -44,9 +43,8 @@ const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the J
 
 /** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
 export async function printPlan(call: RestoreCall, given: RestoreOptions, noBackupError?: WardenError): Promise<CommandResult> {
-  const { invocation, settings, pods } = call;
+  const { invocation, settings, inputs, pods } = call;
   const { context } = invocation;
-  const inputs = { ...call.inputs, instances: await listInstances(context.signal) };
   const inPods = pods?.podRestoreFor(given);
   const applier = { ...etcdFor(undefined, settings, context.config.stateDir), ...salvageOf(invocation) };
   const search = { ...searchOptionsOf(invocation), applier };

@@ -25,6 +25,7 @@ import { printPlan, type RestoreCall } from './plan.ts';
 import { planFlagsOf } from './plan-input.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import { restoredJson, restoredText } from './restored.ts';
+import { identifyOwnEtcd } from '../../restore/own-etcd/identify.ts';
 
 const NO_BACKUPS = { stores: [], catalog: undefined };
 
@@ -93,14 +94,21 @@ async function loadInputs(
 }
 
 /** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
-async function dispatch(call: RestoreCall, onSwap: OnSwap, noBackupError?: WardenError): Promise<CommandResult> {
-  const { invocation, settings } = call;
+async function dispatch(given: RestoreCall, onSwap: OnSwap, noBackupError?: WardenError): Promise<CommandResult> {
+  const { invocation, settings } = given;
   const options = parseRestoreOptions(invocation, settings, invocation.context.config.stateDir);
+  const call = await withOwnEtcd(given, options);
   if (invocation.options.preview === true) {
     if (noBackupError !== undefined) throw noBackupError;
     return printPreview(call, call.pods?.podRestoreFor(options).restoreOptions ?? options);
   }
   return invocation.options.plan === true ? printPlan(call, options, noBackupError) : restoreMembers(call, options, onSwap);
+}
+
+async function withOwnEtcd(call: RestoreCall, options: RestoreOptions): Promise<RestoreCall> {
+  const { invocation, inputs } = call;
+  const request = { ...options, catalog: inputs.catalog, access: inputs.access, isAssumed: !invocation.loaded.hasConnection };
+  return { ...call, inputs: { ...inputs, ...(await identifyOwnEtcd(request, invocation.context)) } };
 }
 
 async function printPreview({ invocation, settings, inputs }: RestoreCall, options: RestoreOptions): Promise<CommandResult> {

@@ -15,6 +15,7 @@ import { detectMemberPlatform } from '../rolling/host-setup.ts';
 import { listChangeLog } from '../stored-backups.ts';
 import type { Finding, CheckContext } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
+import { readDockerFacts } from './docker.ts';
 
 /** The search for the newest data reads up to two WAL files of 64 MB each. */
 const NEWEST_DATA_TIMEOUT_MS = 20_000;
@@ -36,12 +37,14 @@ export async function collectAdviceFacts(
     // The quota check reports why this failed.
     isFull ? maintenance().catch(() => undefined) : undefined,
   ]);
+  const isUnreached = view.members.length === 0 && findings.some(mayBeDown);
   const pod = platform?.platform === 'statefulset' ? sidecarPodOf(cluster, context.config) : undefined;
   return {
     ...known,
     sidecar: pod && { pod, volumes: await fetchVolumes(pod, context.config.http.listen, context.signal) },
     view: view.members.length === 0 ? undefined : view,
     host: platform,
+    docker: isUnreached ? await readDockerFacts(cluster.endpoints, context.signal) : undefined,
     maintenance: report && { state: report.observation.state, policy: policyOf(cluster.maintenance, false) },
     endpoints: cluster.endpoints,
     hasStore: cluster.backup.stores.length > 0,

@@ -16,11 +16,13 @@ import { locationOf } from '../rolling/command-builders.ts';
 import { compareNames } from '../../util/values.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 import { memberText } from '../../util/names.ts';
+import { reachContainerSteps } from './docker.ts';
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
-  if (view === undefined) return [startAllStep(summary, facts), ...restoreSteps(facts)];
+  if (facts.docker?.areAllRunning === true) return reachContainerSteps(facts);
+  if (view === undefined) return [...reachContainerSteps(facts), startAllStep(summary, facts), ...restoreSteps(facts)];
   // Only the members that respond are known then, so the size of a majority is unknown.
   if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreSteps(facts)];
   const voters = votersOf(view).toSorted(byName);
@@ -35,9 +37,10 @@ export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) =>
 /** Hosts that are powered off look like a firewall, so the steps for an outage follow. A rejection has steps of its own. */
 export const unreachableSteps: Adviser = ({ measured, summary = measured, isCutOff, steps = [] }, facts) => {
   if (isCutOff !== true) return steps;
+  if (facts.docker?.areAllRunning === true) return reachContainerSteps(facts);
   const start = startAllStep(summary, facts);
   const conditional = { ...start, title: `only if it is not running: ${start.title}`, decision: true };
-  return [reachStep(facts), conditional, ...restoreSteps(facts)];
+  return [...reachContainerSteps(facts), reachStep(facts), conditional, ...restoreSteps(facts)];
 };
 
 function byName(a: Member, b: Member): number {

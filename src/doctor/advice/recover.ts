@@ -10,6 +10,7 @@ import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import type { Adviser, AdviceFacts } from './types.ts';
 import { memberText } from '../../util/names.ts';
+import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts';
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
@@ -36,9 +37,9 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
   };
   const first =
     pods === undefined
-      ? mayRecover(host) && recoverStep(facts, notes, where)
+      ? mayRecover(host) && !isUnderDocker(facts) && recoverStep(facts, notes, where)
       : recoverPodsStep(pods, `${title}: recover the cluster`, notes);
-  if (first === false) return [plan];
+  if (first === false) return [{ ...plan, notes: [...plan.notes, ...composeNotes(facts)] }];
   const why = pods === undefined ? MANUAL_REASON : 'the plan needs etcd-warden only in the pods, but reads no volume';
   const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION';
   const isOutside = pods !== undefined && viaKubectlExec(pods, planner) === planner;
@@ -52,6 +53,15 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
       notes: hasStore ? planNotes : [MANUAL_NOTE],
     },
   ];
+}
+
+function isUnderDocker({ host, docker }: AdviceFacts): boolean {
+  if (host === undefined) return docker !== undefined || isStandaloneContainer();
+  return host.platform === 'docker' || (host.platform === 'plain' && host.inside !== undefined);
+}
+
+function composeNotes(facts: AdviceFacts): string[] {
+  return isUnderDocker(facts) ? [`under Docker Compose, restore in a container that has etcd's volume: ${COMPOSE_TUTORIAL}`] : [];
 }
 
 /** Data is called the newest, or the only source, only if all stores and a member were searched. */
@@ -122,7 +132,7 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
     dataDir === undefined
       ? undefined
       : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', backup];
-  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why }];
+  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why, notes: composeNotes(facts) }];
   return [
     {
       title: `${condition}: ${what}`,
@@ -152,12 +162,13 @@ export const leftBehindSteps: Adviser = ({ newerData, backupHosts }, facts) => {
   const { backupId, args } = newerData;
   const diffCommands = diffCommandsOf(newerData, facts);
   const mayBeFromCopy = backupHosts !== undefined;
+  const compareNotes = mayBeFromCopy ? [] : [`to compare first, or to find the keys for \`get --put\`:\n${diffCommands.join('\n')}`];
   return [
     ...(mayBeFromCopy ? [ruleOutCopyStep(backupId, backupHosts, diffCommands)] : []),
     {
       title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
       ...goBackCommandOf(args, facts),
-      notes: mayBeFromCopy ? [] : [`to compare first, or to find the keys for \`get --put\`:\n${diffCommands.join('\n')}`],
+      notes: [...composeNotes(facts), ...compareNotes],
       decision: true,
     },
     {

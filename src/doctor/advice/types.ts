@@ -9,12 +9,21 @@ import type { RankedSources } from '../../restore/candidates/types.ts';
 import type { Step } from '../../step.ts';
 import type { CommandBuilders } from '../rolling/command-builders.ts';
 import type { Finding } from '../types.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
 
 /** Known only in a pod of the chart's `sidecar` mode. */
 export interface SidecarFacts {
   readonly pod: SidecarPod;
   /** Lacks the pods that did not respond. Undefined if the pods were not queried. */
   readonly volumes: ReadonlyMap<string, VolumeReport> | undefined;
+}
+
+/** Known only on a Docker host, while no member responds. */
+export interface DockerFacts {
+  /** The running containers that the endpoints may mean, but do not lead to. */
+  readonly unreached: readonly EtcdInstance[];
+  /** The endpoints can mean no other etcd that was found. */
+  readonly areAllRunning: boolean;
 }
 
 /** The result of one cluster probe, and the means to write commands that connect to the cluster. */
@@ -35,6 +44,7 @@ export interface AdviceFacts extends CommandBuilders {
   readonly newestBackup?: string | undefined;
   /** How etcd is run on the members' hosts, as far as it can be detected on this host. */
   readonly host: DetectedPlatform | undefined;
+  readonly docker?: DockerFacts | undefined;
   readonly sidecar?: SidecarFacts | undefined;
   readonly endpoints: readonly string[];
   /** Without a store, there is no backup to restore. */

@@ -131,16 +131,19 @@ async function inContainer(args: readonly string[], outer: Omit<EtcdCommand, 'ar
   );
 }
 
+export function isEtcdImage(image: string): boolean {
+  return /(?:^|\/)(?:[a-z]+-)*etcd(?:-(?:amd64|arm64))?(?:[:@][^/]*)?$/.test(image);
+}
+
 /** Without a command, or with flags only, the image decides what runs. */
 export function inImage(
   { image, argv }: { readonly image: string; readonly argv: readonly string[] },
   context: Omit<EtcdCommand, 'args'>,
   root: string,
 ): Promise<EtcdCommand | undefined> {
-  const isEtcdImage = /(?:^|\/)(?:[a-z]+-)*etcd(?:-(?:amd64|arm64))?(?:[:@][^/]*)?$/.test(image);
   const usesEntrypoint = argv.length === 0 || argv[0]!.startsWith('-');
   const environment = new Map([['HOSTNAME', unknown('the host name of its container')], ...context.environment]);
-  return findEtcdCommand(usesEntrypoint && isEtcdImage ? ['etcd', ...argv] : argv, { ...context, environment, image }, root);
+  return findEtcdCommand(usesEntrypoint && isEtcdImage(image) ? ['etcd', ...argv] : argv, { ...context, environment, image }, root);
 }
 
 /** `SOURCE:TARGET[:OPTIONS]`. A source that is not a path names a volume, whose location only the runtime knows. */

@@ -135,6 +135,7 @@ async function matchInstance(
   wanted: WantedCluster,
   { isLocal, isBehind }: Reachability,
 ): Promise<Match | undefined> {
+  if (instance.isUnproved === true) return undefined;
   const ids = idEvidenceOf(instance, wanted);
   const matchOf = (by: Match['by'], member: string | undefined): Match => ({
     instance,
@@ -218,7 +219,8 @@ function canonical(url: string): string {
   return URL.canParse(url) ? new URL(url).host || url : url;
 }
 
-function isGeneric(url: string): boolean {
+/** Whether the URL is the same on every host. */
+export function isGeneric(url: string): boolean {
   return /^(?:\w+:\/\/)?(?:localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\])(?::|$)/.test(url);
 }
 

@@ -14,6 +14,22 @@ export interface EtcdInstance extends Definition {
   readonly identity: { readonly clusterId: string; readonly memberId: string } | undefined;
   /** Set if the running process and the next start use different directories. */
   readonly conflict: string | undefined;
+  /** `withDockerFacts` sets this for a container with a network of its own. */
+  readonly container?: ContainerNetwork | undefined;
+  /** A restore sets this if other etcds can have the same name, URLs and IDs, and nothing else shows whose data this is. */
+  readonly isUnproved?: true;
+}
+
+/** How this host reaches the client port of a container. */
+export interface ContainerNetwork {
+  /** The name of its Compose project. */
+  readonly project: string | undefined;
+  /** An address of this host that Docker forwards to it, also after a restart. */
+  readonly published: string | undefined;
+  /** {@link published}, or else its current IP. Another container may get that IP after a restart, so it must not be saved. */
+  readonly endpoint: string | undefined;
+  /** A shell word that expands to the endpoint whenever the container runs. */
+  readonly shellEndpoint: string | undefined;
 }
 
 /** What stops and starts an etcd. */

@@ -3,7 +3,7 @@ import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
-import type { Directories } from '../../platform/instances/types.ts';
+import type { ContainerNetwork, Directories } from '../../platform/instances/types.ts';
 import type { Setting, UsedSettings } from '../../platform/settings.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
@@ -67,6 +67,8 @@ export interface PlanTarget extends BuildTarget {
   readonly listenClientUrls?: readonly string[];
   /** Set instead if the member gets a new address. */
   readonly formerListenClientUrls?: readonly string[];
+  /** Set for a Docker container of this host that has its own network. */
+  readonly container?: ContainerNetwork;
   /** The directories as etcd sees them in its container. */
   readonly inside?: Directories;
   /** The data directory that the member's etcd uses now, if the restore writes to another. */

@@ -67,6 +67,7 @@ function probeMembers(draft: RestoreDraft, rules: PurposeRules, inputs: RestoreI
   return checkRunningMembers({
     ...rules.probe,
     authenticateTo: inputs.isDetected === true ? ownPeers : undefined,
+    hasOwnLoopback: draft.locations.platform.container !== undefined,
     ownIds: draft.clusterIds.filter((id) => id !== DEFAULT_CLUSTER_ID),
     signal,
   });
