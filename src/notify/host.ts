@@ -31,7 +31,12 @@ const HOST_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /** Problems with a directory that remain when another host takes the backups. */
-const DIRECTORY_CODES: ReadonlySet<string> = new Set<FindingCode>(['store-missing', 'store-unreachable', 'shared-device', 'store-ephemeral']);
+const DIRECTORY_CODES: ReadonlySet<string> = new Set<FindingCode>([
+  'store-missing',
+  'store-unreachable',
+  'shared-device',
+  'store-ephemeral',
+]);
 
 /** Returns the conditions, with the host in the text of those that can differ between hosts. */
 export function withHost(conditions: readonly Condition[], host: Host, config: Pick<Config, 'clusters' | 'stores'>): Condition[] {

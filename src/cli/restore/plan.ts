@@ -2,7 +2,7 @@
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
-import type { Platform } from '../../platform/platform-table.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { chooseData } from '../../restore/candidates/choose.ts';
 import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
@@ -29,6 +29,7 @@ import { ownFlags, planFlagsOf } from './plan-input.ts';
 import { leftOutHeadline, planText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import type { GivenStatefulSet } from './statefulset.ts';
+import { containerEndpointFlags } from '../../restore/plan/docker.ts';
 
 export interface RestoreCall {
   readonly invocation: RestoreInvocation;
@@ -132,10 +133,12 @@ function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: Report
   );
 }
 
-function survivorCommandsOf({ invocation, inputs }: RestoreCall, platform: Platform): SurvivorCommands {
+function survivorCommandsOf({ invocation, inputs }: RestoreCall, host: DetectedPlatform): SurvivorCommands {
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
-  const warden = commandBuilderFor(invocation, inputs, platform);
+  const build = commandBuilderFor(invocation, inputs, host.platform);
+  const endpointFlags = invocation.loaded.hasConnection ? [] : containerEndpointFlags(host);
+  const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
     storeFlags: storeFlags(invocation, inputs),
     backup: hasStore ? warden('backup') : warden('backup', '--to', STAGING_DIR),

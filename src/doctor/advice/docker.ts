@@ -18,7 +18,9 @@ export async function readDockerFacts(endpoints: readonly string[], signal: Abor
   const meant = instances.filter(({ effective }) => isDefault || effective.clientUrls.some((url) => endpoints.includes(url)));
   const mayMeanContainer = (isDefault || meant.length > 0) && meant.every(({ platform }) => platform === 'docker');
   if (!mayMeanContainer) return undefined;
-  const unreached = meant.filter(({ pid, container }) => pid !== undefined && container !== undefined && !endpoints.includes(container.endpoint ?? ''));
+  const unreached = meant.filter(
+    ({ pid, container }) => pid !== undefined && container !== undefined && !endpoints.includes(container.endpoint ?? ''),
+  );
   return { unreached, areAllRunning: unreached.length > 0 && unreached.length === meant.length };
 }
 
@@ -30,12 +32,17 @@ export function reachContainerSteps(facts: AdviceFacts): Step[] {
 function reachStep(members: readonly EtcdInstance[], { endpoints, warden }: AdviceFacts): Step {
   const addresses = members.flatMap(({ container }) => container?.endpoint ?? []);
   const isPublished = members.every(({ container }) => container?.published !== undefined);
-  const obstacle = addresses.length === 0 ? 'no listener of that etcd is known outside its container: check its --listen-client-urls' : "a container's IP can change, so do not save it";
+  const obstacle =
+    addresses.length === 0
+      ? 'no listener of that etcd is known outside its container: check its --listen-client-urls'
+      : "a container's IP can change, so do not save it";
   return {
     title: `connect to ${members.map(({ label }) => label).join(', ')}`,
     why: `etcd is running there, but this host does not reach it at ${endpoints.join(', ')}`,
     commands: addresses.length === 0 ? [] : [warden('status', '--endpoints', addresses.join(','))],
-    notes: isPublished ? [] : [`${obstacle}. Publish the client port on 127.0.0.1, or run etcd-warden in etcd's network: ${COMPOSE_TUTORIAL}`],
+    notes: isPublished
+      ? []
+      : [`${obstacle}. Publish the client port on 127.0.0.1, or run etcd-warden in etcd's network: ${COMPOSE_TUTORIAL}`],
     decision: true,
   };
 }

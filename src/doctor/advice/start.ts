@@ -31,12 +31,17 @@ export function startStep(member: Member, { host, warden }: Pick<AdviceFacts, 'h
   };
 }
 
+/** A unit is usually called etcd, but a container of that name may be another project's. */
+function isKnown(setup: MemberSetup | undefined): setup is MemberSetup {
+  return setup !== undefined && (setup.platform !== 'docker' || setup.unit !== undefined);
+}
+
 export function startCommands(platform: MemberSetup | undefined): readonly string[] {
-  return platform === undefined ? [] : PLATFORM_TABLE[platform.platform].revive(platform.unit ?? 'etcd');
+  return !isKnown(platform) ? [] : PLATFORM_TABLE[platform.platform].revive(platform.unit ?? 'etcd');
 }
 
 function restartCommands(platform: MemberSetup | undefined): readonly string[] {
-  return platform === undefined ? [] : PLATFORM_TABLE[platform.platform].restart(platform.unit ?? 'etcd');
+  return !isKnown(platform) ? [] : PLATFORM_TABLE[platform.platform].restart(platform.unit ?? 'etcd');
 }
 
 export function logCommand(platform: MemberSetup | undefined): string | undefined {

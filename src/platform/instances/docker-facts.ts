@@ -19,7 +19,12 @@ export async function hasDocker(): Promise<boolean> {
  * @param dataDir a directory that the operator has named. Only it reveals a stopped container with a start script
  * @param root replaces `/` in tests
  */
-export async function withDockerFacts(instances: readonly EtcdInstance[], dataDir: string | undefined, signal: AbortSignal, root = '/'): Promise<EtcdInstance[]> {
+export async function withDockerFacts(
+  instances: readonly EtcdInstance[],
+  dataDir: string | undefined,
+  signal: AbortSignal,
+  root = '/',
+): Promise<EtcdInstance[]> {
   const containers = await readContainerFiles(root);
   const linked = await Promise.all(instances.map((instance) => withContainerOfProcess(instance, containers, root)));
   const isUnclaimed = dataDir !== undefined && !linked.some(({ effective }) => effective.dataDir === dataDir);

@@ -16,7 +16,7 @@ import { buildWithEtcdutl } from './builder/etcdutl.ts';
 import { buildDatabase } from './database/build.ts';
 import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
-import { resolveLocation, type TargetLocation } from './directory/location.ts';
+import { findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
 import { findOwnerWarnings } from './directory/owner.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
 import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
@@ -50,7 +50,7 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
       await syncStaging(staging);
     }
     const record = recordOf(request, database, context.now());
-    const warnings = await Promise.all(locations.map(({ data }) => findOwnerWarnings(data, request)));
+    const warnings = await Promise.all(locations.flatMap(({ data }) => [findVolumeWarnings(data), findOwnerWarnings(data, request)]));
     crashPoint('restore-built');
 
     signal.throwIfAborted();

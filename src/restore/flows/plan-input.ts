@@ -7,6 +7,7 @@ import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
 import type { Store } from '../../store/types.ts';
 import { startQuotaOf } from './quota.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
+import { isStandaloneContainer } from '../../util/container.ts';
 
 /** The flags that the commands in a plan repeat. */
 export interface PlanFlags {
@@ -43,6 +44,7 @@ export function planInputOf(
     requestedBuilder: options.builder,
     platform: platform.platform,
     platformReason: platform.reason,
+    isFromContainer: isStandaloneContainer(),
     unit: platform.unit,
     units: platform.local?.flatMap(({ unit }) => unit ?? []),
     apiServer: platform.apiServer,

@@ -3,8 +3,8 @@ import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
-import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { mayRecover } from '../../platform/platform.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
@@ -34,7 +34,7 @@ export interface PlanOptions {
   /** Finds further warnings about the chosen backup. */
   findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
   /** Called only if the source is a member's data. */
-  survivorCommands(platform: Platform): SurvivorCommands;
+  survivorCommands(platform: DetectedPlatform): SurvivorCommands;
   /** Adapts the input of a plan to the pods or the other hosts that run its commands. */
   adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;
 }
@@ -73,7 +73,7 @@ export async function runPlan(
     const plan = await completePlan({ ...input, keysToDelete: keys.keysToDelete }, [...quotaWarningsOf(options, prepared), ...warnings]);
 
     if ('member' in options.source && prepared.survivor !== undefined) {
-      const commands = planning.survivorCommands(prepared.platform.platform);
+      const commands = planning.survivorCommands(prepared.platform);
       const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs);
       const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
       const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};

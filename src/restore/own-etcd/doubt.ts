@@ -7,7 +7,11 @@ import type { DetectedPlatform, PlatformQuery } from '../../platform/platform.ts
 import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts';
 
 /** Returns the refusal if a member is set up on this host only in an instance that may be another cluster's. */
-export async function findUnprovedDoubt(query: PlatformQuery, { local = [] }: DetectedPlatform, signal: AbortSignal): Promise<WardenError | undefined> {
+export async function findUnprovedDoubt(
+  query: PlatformQuery,
+  { local = [] }: DetectedPlatform,
+  signal: AbortSignal,
+): Promise<WardenError | undefined> {
   const unproved = (query.instances ?? []).flatMap(({ isUnproved, ...instance }) => (isUnproved === true ? [instance] : []));
   const matches = await Promise.all(unproved.map((instance) => matchInstances([instance], query, signal)));
   const open = matches.flat().filter(({ member }) => !local.some((setup) => setup.member === member));

@@ -35,7 +35,8 @@ export async function readHistories(
   if ('member' in source) return readFileHistory(databaseIn(source.member.path), signal);
   if (catalog === undefined) return [];
   // The restore itself reports a wrong selector, and finds a revision in the change log.
-  const chosen = orUndefined(() => chooseBackup(catalog, { ...source, revision: undefined }, now()).backup) ?? newestAcceptedBackup(catalog);
+  const chosen =
+    orUndefined(() => chooseBackup(catalog, { ...source, revision: undefined }, now()).backup) ?? newestAcceptedBackup(catalog);
   if (chosen === undefined) return [];
   const others = catalog.backups.filter((backup) => backup !== chosen && backup.generationId === chosen.generationId);
   return [chosen, ...others.slice(-MAX_OTHER_BACKUPS)].map(({ manifest }) => ({
@@ -55,7 +56,11 @@ async function readFileHistory(path: string, signal: AbortSignal): Promise<Known
 }
 
 /** False also if the database is missing or unreadable. */
-export async function continuesHistory({ effective: { readAt } }: EtcdInstance, histories: readonly KnownHistory[], signal: AbortSignal): Promise<boolean> {
+export async function continuesHistory(
+  { effective: { readAt } }: EtcdInstance,
+  histories: readonly KnownHistory[],
+  signal: AbortSignal,
+): Promise<boolean> {
   if (readAt === undefined) return false;
   const continues = await readDatabase(databaseIn(readAt.dataDir), signal, async (bucket, head, limited) => {
     for (const history of histories) {
@@ -81,7 +86,11 @@ function databaseIn(dataDir: string): string {
 }
 
 /** @returns undefined if the file is missing, compressed or damaged, or if etcd has overwritten a page during the read */
-async function readDatabase<T>(path: string, signal: AbortSignal, read: (records: Bucket, head: Head, signal: AbortSignal) => Promise<T>): Promise<T | undefined> {
+async function readDatabase<T>(
+  path: string,
+  signal: AbortSignal,
+  read: (records: Bucket, head: Head, signal: AbortSignal) => Promise<T>,
+): Promise<T | undefined> {
   const result = await raceTimeout(READ_TIMEOUT_MS, signal, async (limited) => {
     // Opening a pipe would take it from its real reader.
     if (!(await stat(path)).isFile()) return undefined;

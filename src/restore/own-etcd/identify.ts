@@ -53,15 +53,22 @@ export async function identifyOwnEtcd(request: Request, context: Context, root =
   // Beside a certain member, a container with the same history is only a copy.
   const hasCertainMember = all.some((instance) => !ambiguous.includes(instance) && hasDistinctId(instance, request));
   if (access === undefined || !isAssumed || hasCertainMember) return { instances, access };
-  const leadsToNeighbor = unproved.some((instance) => instance.pid !== undefined && (serving.includes(instance) || isPublishedAt(instance, access)));
+  const leadsToNeighbor = unproved.some(
+    (instance) => instance.pid !== undefined && (serving.includes(instance) || isPublishedAt(instance, access)),
+  );
   return { instances, access: assumedAccessOf(access, own, leadsToNeighbor) };
 }
 
 /** Whether an unrelated etcd on this host can have the same name and peer URLs, from which the IDs are derived. */
-async function hasAmbiguousIdentity({ platform, container, pid, effective }: EtcdInstance, signal: AbortSignal, root: string): Promise<boolean> {
+async function hasAmbiguousIdentity(
+  { platform, container, pid, effective }: EtcdInstance,
+  signal: AbortSignal,
+  root: string,
+): Promise<boolean> {
   const { name, peerUrls, clientUrls } = effective;
   // Only root sees Docker's files. To other users, and under Podman, a container is a process in another network.
-  const isHiddenContainer = platform === 'plain' && pid !== undefined && peerUrls.every(isServiceUrl) && (await isInOtherNetwork(pid, root));
+  const isHiddenContainer =
+    platform === 'plain' && pid !== undefined && peerUrls.every(isServiceUrl) && (await isInOtherNetwork(pid, root));
   if (container !== undefined || isHiddenContainer) return (await findHostUrl(peerUrls, signal)) === undefined;
   const hasDefaults = name === DEFAULT_NAME && peerUrls.join(',') === DEFAULT_PEER_URL && clientUrls.every(isGeneric);
   return hasDefaults && ['plain', 'systemd', 'docker'].includes(platform);

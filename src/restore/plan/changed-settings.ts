@@ -16,6 +16,7 @@ import {
   volumeSteps,
 } from './configure.ts';
 import type { MemberPlan, PlanInput } from './types.ts';
+import { keepsUnseenSettings } from './docker.ts';
 
 /** If an advertised URL stays, so does its listen URL, which may be wider. */
 const ADVERTISED_AS: Readonly<Record<string, string>> = {
@@ -25,7 +26,8 @@ const ADVERTISED_AS: Readonly<Record<string, string>> = {
 
 export function settingsToChange(input: PlanInput, members: readonly MemberPlan[]): Step[] {
   const hasFlagsInStart = input.platform === 'plain' && !isInContainer(input);
-  const changes = hasFlagsInStart ? [] : members.flatMap((member) => changesFor(input, member, members.length > 1));
+  const changes =
+    hasFlagsInStart || keepsUnseenSettings(input) ? [] : members.flatMap((member) => changesFor(input, member, members.length > 1));
   const removals = staleWalNotes(input).map((note) => ({ title: `In etcd's settings, ${note}`, commands: [] }));
   return [...removals, ...changes];
 }

@@ -6,6 +6,7 @@ import { assignment, quote } from '../../util/quote.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL } from '../build/targets.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
+import { keepsUnseenSettings } from './docker.ts';
 
 export type Pair = readonly [name: string, value: string];
 
@@ -23,6 +24,15 @@ const COMMON = {
 
 export function configureSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const { platform } = input;
+  if (keepsUnseenSettings(input))
+    return [
+      step({
+        ...COMMON,
+        title: 'check that etcd uses the restored data directory',
+        why: 'from another directory, etcd would serve the old data or an empty database',
+        where: EACH_MEMBER_HOST,
+      }),
+    ];
   if (platform === 'plain' && !isInContainer(input))
     return [
       step({

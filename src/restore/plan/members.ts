@@ -6,6 +6,7 @@ import { initialClusterOf } from '../build/identity.ts';
 import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommand } from './commands.ts';
 import { hostOf } from './shell.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
+import { endpointsFromContainer } from './docker.ts';
 
 export function memberPlans(input: PlanInput): MemberPlan[] {
   const byName = input.cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -101,7 +102,7 @@ export function knownClientUrls(input: PlanInput, member: string): readonly stri
   const hosts = urlsOf(input, member).map(hostOf);
   const shared = input.cluster.members.some(({ name, peerUrls }) => name !== member && peerUrls.some((url) => hosts.includes(hostOf(url))));
   const found = shared ? [] : (input.endpoints ?? []).filter((url) => hosts.includes(hostOf(url)));
-  return found.length === 0 ? undefined : found;
+  return found.length === 0 ? endpointsFromContainer(input) : found;
 }
 
 function urlsOf({ cluster }: PlanInput, member: string): readonly string[] {

@@ -15,6 +15,7 @@ import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+import { containerStartOf, inEtcdContainer, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
 
 const THIS_HOST = 'this host';
 const API_SERVERS = 'every host with an API server';
@@ -29,7 +30,7 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     ...configureSteps(input, members),
     ...startMembers(input, members),
     check(input, members),
-    ...deleteKeysSteps(input.keysToDelete, etcdctlOf(input, members)),
+    ...deleteKeysSteps(input.keysToDelete, inEtcdContainer(input, etcdctlOf(input, members))),
     hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
     ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
     cleanUp(input, members),
@@ -127,6 +128,7 @@ function stopMembers(input: PlanInput): PlanStep {
     where: EACH_MEMBER_HOST,
     ...stops[0]!,
     commands: stops.flatMap(({ commands }) => commands),
+    ...(isContainerUnknown(input) && { commands: [], notes: ['stop its container, whose name is unknown: `docker ps` lists them'] }),
   });
 }
 
@@ -223,7 +225,9 @@ export function manualStartOf(input: PlanInput): string | undefined {
   if (host?.isManifestMissing === true) return `put the manifest of etcd at ${manifestPathOf(unit)}`;
   if (platform === 'plain' && isInContainer(input)) return 'start its container in your usual way';
   const needsNewVolume = platform === 'docker' && targets.some(({ movedFrom }) => movedFrom !== undefined);
-  return needsNewVolume ? 'create the container again in your usual way: `docker start` would keep the old volume' : undefined;
+  return needsNewVolume
+    ? 'create the container again in your usual way: `docker start` would keep the old volume'
+    : containerStartOf(input);
 }
 
 function usesConfigFile({ configured, accessFlags }: PlanInput): boolean {
@@ -257,28 +261,20 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const access = accessFlagsOf(input);
   const first = members.find(({ here }) => here === true) ?? members[0];
   const config = configIn(access);
+  // With --endpoints, a configuration file in the default location is ignored, along with its certificates.
+  // Without --endpoints, that file takes the place of the access flags.
+  const start = command('etcd-warden', 'restore', '--check', ...(byFile ? [] : ['--endpoints']));
+  const flags = command('--record', `${first?.dataDir ?? ''}.restore.json`, ...access);
   return step({
     name: 'check',
     title: 'check the restored cluster',
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: first === undefined ? EACH_MEMBER_HOST : whereOf(first),
-    commands: [
-      command(
-        'etcd-warden',
-        'restore',
-        '--check',
-        // With --endpoints, a configuration file in the default location is ignored, along with its certificates.
-        // Without --endpoints, that file takes the place of the access flags.
-        ...(byFile ? [] : ['--endpoints']),
-        members.flatMap(({ clientUrls }) => clientUrls).join(','),
-        '--record',
-        `${first?.dataDir ?? ''}.restore.json`,
-        ...access,
-      ),
-    ],
+    commands: [[start, shellEndpointsOf(input, members), flags].join(' ')],
     answer: `"restored: ${plural(members.length, 'the member', `all ${members.length} members`)} of cluster ...", and exit code 0`,
     notes: [
       ...certificateNotes(input, members),
+      ...unreachableContainerNotes(input),
       ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
       ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),
     ],

@@ -107,6 +107,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly builder: BuilderChoice;
   readonly requestedBuilder: BuildRequest['builder'];
   readonly platform: Platform;
+  /** This command runs in our image, outside Kubernetes. */
+  readonly isFromContainer?: boolean;
   readonly platformReason: string;
   /** Set on RKE2 and k3s. */
   readonly rancherNode?: RancherNode | undefined;

@@ -19,7 +19,13 @@ export async function readDenial({ syscall, path }: NodeJS.ErrnoException, store
   // A directory that could not be created has no owner, so name its parent.
   const denied = syscall === 'mkdir' && path !== undefined ? dirname(path) : (path ?? store);
   const found = await stat(store).catch(() => undefined);
-  return { path: denied, uid: process.geteuid?.() ?? 0, owner: found?.uid, canUseSudo: canUseSudo(), isInContainer: isStandaloneContainer() };
+  return {
+    path: denied,
+    uid: process.geteuid?.() ?? 0,
+    owner: found?.uid,
+    canUseSudo: canUseSudo(),
+    isInContainer: isStandaloneContainer(),
+  };
 }
 
 export function deniedHintOf(denial: Denial): string {

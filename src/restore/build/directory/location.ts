@@ -185,6 +185,16 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
 
 function notReadable(kind: Kind, path: string): (error: unknown) => never {
   return (error) => {
-    throw refused(`cannot read the ${kind} ${path}: ${asError(error).message}`, rootContainerHint() ?? 'run the restore as the etcd user, or as root');
+    throw refused(
+      `cannot read the ${kind} ${path}: ${asError(error).message}`,
+      rootContainerHint() ?? 'run the restore as the etcd user, or as root',
+    );
   };
+}
+
+export async function findVolumeWarnings({ path }: Directory): Promise<string[]> {
+  if (!(await isOnNoVolume(path))) return [];
+  return [
+    `${path} is on no volume, so the restored data disappears with this container: mount etcd's volume, and name its data directory with --data-dir`,
+  ];
 }
