@@ -45,7 +45,7 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: tools/go/*/go.sum
-      # Setup takes MinIO, Garage and buildah from conda-forge.
+      # Setup takes MinIO, Garage, buildah and Compose from conda-forge.
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

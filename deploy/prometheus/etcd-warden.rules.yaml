@@ -1000,6 +1000,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: a bucket keeps deleted backups'
           description: A bucket keeps deleted backups. The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.
           runbook: docs/findings.md#old-versions-stay
+      - alert: EtcdDoctorStoreEphemeral
+        expr: max by (cluster) (etcd_warden_finding{code="store-ephemeral"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: backups are on no volume'
+          description: Backups are on no volume. The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.
+          runbook: docs/findings.md#store-ephemeral
       - alert: EtcdDoctorSharedDevice
         expr: max by (cluster) (etcd_warden_finding{code="shared-device"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

@@ -18,7 +18,7 @@ export function canUseSudo(env: NodeJS.ProcessEnv = process.env, uid = process.g
 /** Says how to get access to a file. Returns undefined for root, a service and a pod. */
 export function permissionHint(env: NodeJS.ProcessEnv = process.env, uid = process.geteuid?.() ?? 0): string | undefined {
   if (uid !== 0 && isStandaloneContainer(env))
-    return `this container runs as UID ${uid}: on the host, \`chown ${uid}\` what is mounted there, or set \`user:\` (--user) to its owner`;
+    return `this container runs as UID ${uid}: on the host, \`${command('chown', String(uid))}\` what is mounted there, or set \`user:\` (--user) to its owner`;
   return canUseSudo(env, uid) ? SUDO_HINT : undefined;
 }
 
@@ -30,5 +30,5 @@ export function permissionHintFor(error: unknown): string | undefined {
 /** Says how to hide a file from other users. A container that does not own the file would lose its access too. */
 export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = process.geteuid?.() ?? 0): string {
   if (!isStandaloneContainer(env)) return `run \`${command('chmod', '600', path)}\``;
-  return `on the host, run \`chown ${uid}\` and \`chmod 600\` on the file that is mounted there`;
+  return `on the host, run \`${command('chown', String(uid))}\` and \`chmod 600\` on the file that is mounted there`;
 }

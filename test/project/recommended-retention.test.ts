@@ -25,3 +25,8 @@ test.each([
     .match(/keep[A-Z]\w+: \w+/g);
   expect(new Set(rules)).toEqual(new Set(Object.entries(optionsOf(RECOMMENDED)).map(([name, value]) => `${name}: ${value}`)));
 });
+
+test('the Compose example has the recommended retention', () => {
+  const rules = read('deploy/compose/compose.override.yaml').matchAll(/ETCD_WARDEN_KEEP_(\w+): (\w+)/g);
+  expect(Array.from(rules, ([, rule = '', value]) => `--keep-${rule.toLowerCase()} ${value}`).join(' ')).toBe(RECOMMENDED_FLAGS);
+});
