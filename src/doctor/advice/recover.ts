@@ -60,8 +60,9 @@ function isUnderDocker({ host, docker }: AdviceFacts): boolean {
   return host.platform === 'docker' || (host.platform === 'plain' && host.inside !== undefined);
 }
 
-function composeNotes(facts: AdviceFacts): string[] {
-  return isUnderDocker(facts) ? [`under Docker Compose, restore in a container that has etcd's volume: ${COMPOSE_TUTORIAL}`] : [];
+function composeNotes(facts: AdviceFacts, source: readonly string[] = ['--latest']): string[] {
+  const restore = command('restore', ...source, '--data-dir', 'DATA_DIR', '--replace');
+  return isUnderDocker(facts) ? [`under Docker Compose, stop etcd, and run \`${restore}\` in a container that has its volume: ${COMPOSE_TUTORIAL}`] : [];
 }
 
 /** Data is called the newest, or the only source, only if all stores and a member were searched. */
@@ -132,7 +133,7 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
     dataDir === undefined
       ? undefined
       : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', backup];
-  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why, notes: composeNotes(facts) }];
+  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why, notes: composeNotes(facts, [backup]) }];
   return [
     {
       title: `${condition}: ${what}`,
@@ -168,7 +169,7 @@ export const leftBehindSteps: Adviser = ({ newerData, backupHosts }, facts) => {
     {
       title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
       ...goBackCommandOf(args, facts),
-      notes: [...composeNotes(facts), ...compareNotes],
+      notes: [...composeNotes(facts, args), ...compareNotes],
       decision: true,
     },
     {

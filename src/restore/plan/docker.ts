@@ -22,7 +22,7 @@ export function keepsUnseenSettings({ isFromContainer, platform, cluster, oldMem
 
 /** @returns what to do if the container to start is unknown */
 export function containerStartOf(input: PlanInput): string | undefined {
-  if (keepsUnseenSettings(input)) return 'start it in your usual way, on the restored data directory. Keep its other settings';
+  if (keepsUnseenSettings(input)) return 'it must use the restored data directory, and needs no other change';
   return isContainerUnknown(input) ? 'start its container, whose name is unknown' : undefined;
 }
 
