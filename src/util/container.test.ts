@@ -6,7 +6,11 @@ import { howToMakePrivate, permissionHint } from './permission.ts';
 const IMAGE = { ETCD_WARDEN_IN_IMAGE: '1' };
 const POD = { ...IMAGE, KUBERNETES_SERVICE_HOST: '10.96.0.1' };
 const MOUNTS = parseMounts(
-  ['1 0 0:50 / / rw - overlay overlay rw', '2 1 8:1 /volumes/a /backups rw - ext4 /dev/sda1 rw', '3 1 0:51 / /dev rw - tmpfs tmpfs rw'].join('\n'),
+  [
+    '1 0 0:50 / / rw - overlay overlay rw',
+    '2 1 8:1 /volumes/a /backups rw - ext4 /dev/sda1 rw',
+    '3 1 0:51 / /dev rw - tmpfs tmpfs rw',
+  ].join('\n'),
 );
 
 test.each([

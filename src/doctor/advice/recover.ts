@@ -62,7 +62,9 @@ function isUnderDocker({ host, docker }: AdviceFacts): boolean {
 
 function composeNotes(facts: AdviceFacts, source: readonly string[] = ['--latest']): string[] {
   const restore = command('restore', ...source, '--data-dir', 'DATA_DIR', '--replace');
-  return isUnderDocker(facts) ? [`under Docker Compose, stop etcd, and run \`${restore}\` in a container that has its volume: ${COMPOSE_TUTORIAL}`] : [];
+  return isUnderDocker(facts)
+    ? [`under Docker Compose, stop etcd, and run \`${restore}\` in a container that has its volume: ${COMPOSE_TUTORIAL}`]
+    : [];
 }
 
 /** Data is called the newest, or the only source, only if all stores and a member were searched. */

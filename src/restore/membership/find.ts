@@ -60,7 +60,8 @@ async function findDataDirectories(
   { instances = [] }: RestoreInputs,
 ): Promise<DataPaths[]> {
   const named = dataDir === undefined ? [] : await findDiskLocations(resolve(directory, dataDir), walDir);
-  return [...named, ...instances.flatMap(({ effective }) => effective.readAt ?? [])];
+  const eligible = instances.filter(({ isUnproved }) => isUnproved !== true);
+  return [...named, ...eligible.flatMap(({ effective }) => effective.readAt ?? [])];
 }
 
 /** @param members.local those that the data on this host lists */

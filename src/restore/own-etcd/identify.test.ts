@@ -8,12 +8,28 @@ import { identifyOwnEtcd } from './identify.ts';
 
 const host = useFakeHost();
 const SAVED = ['schema', 'route'];
-const ACCESS = { name: 'main', endpoints: ['http://127.0.0.1:2379'], requestTimeoutMs: 1, dialTimeoutMs: 1, streamIdleTimeoutMs: 1, discover: true };
+const ACCESS = {
+  name: 'main',
+  endpoints: ['http://127.0.0.1:2379'],
+  requestTimeoutMs: 1,
+  dialTimeoutMs: 1,
+  streamIdleTimeoutMs: 1,
+  discover: true,
+};
 
 function databaseOf(keys: readonly string[]): Buffer {
   const changes = keys.map((key, index) => {
     const main = BigInt(index + 2);
-    return { key: Buffer.from(key), main, sub: 0n, tombstone: false, createRevision: main, version: 1n, lease: 0n, value: Buffer.from('x') };
+    return {
+      key: Buffer.from(key),
+      main,
+      sub: 0n,
+      tombstone: false,
+      createRevision: main,
+      version: 1n,
+      lease: 0n,
+      value: Buffer.from('x'),
+    };
   });
   return boltFile({ key: recordsOf(changes), meta: [] }).bytes;
 }
@@ -32,7 +48,8 @@ function addContainer(name: string, keys: readonly string[], { pid, port }: { pi
       NetworkSettings: { Networks: { net: { IPAddress: '172.18.0.2' } } },
     }),
   });
-  if (pid !== undefined) fakeProcess(host.root, pid, { argv: ['etcd', ...args], environment: [], cgroup: `0::/docker/${name}`, addresses: ['172.18.0.2'] });
+  if (pid !== undefined)
+    fakeProcess(host.root, pid, { argv: ['etcd', ...args], environment: [], cgroup: `0::/docker/${name}`, addresses: ['172.18.0.2'] });
 }
 
 async function identify({ dataDir, isAssumed = true }: { dataDir?: string; isAssumed?: boolean } = {}) {
