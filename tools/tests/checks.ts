@@ -110,6 +110,7 @@ export const SHORT_NODES_FILES = [
   'systemd-parity',
   'systemd-api-server',
   'systemd-survivor',
+  'restore-journeys',
 ].map((name) => `test/nodes/${name}.test.ts`);
 
 /** The summary of a suite names what it has left out. */

@@ -66,7 +66,7 @@ function perform(action: Breakage['make'], host: Host): Promise<unknown> {
   return typeof action === 'string' ? host.sh(action) : action();
 }
 
-function stageOn({ hosts, isHealthy, settleMs }: Members, faults: readonly Remedies[]): Stage {
+export function stageOn({ hosts, isHealthy, settleMs }: Members, faults: readonly Remedies[]): Stage {
   const hostAt = (where: string | null): Host => hosts.find(({ name }) => where?.startsWith(`${name} `)) ?? hosts[0];
   // Whether another host is lost is for the operator to say.
   const rebuilds = ({ title, commands }: PrintedStep): boolean =>
