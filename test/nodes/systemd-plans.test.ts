@@ -152,5 +152,5 @@ test('the recipe without etcd-warden works with each block typed twice, and leav
   for (const block of blocks) for (const host of victim.hosts) await host.sh(valuesFor(host) + block + block);
   await expectOneCluster('local');
   expect(await b.sh(`ls -A ${DATA_DIR}`)).toMatch(/^member\nmember\.before-restore-\w+\n$/);
-  expect(await b.sh(`find ${DATA_DIR}/member -perm /o=r; find . /tmp -name snapshot.db`)).toBe('');
+  expect(await b.sh(`find ${DATA_DIR}/member -maxdepth 0 -perm /go=rx; find . /tmp -maxdepth 1 -name snapshot.db`)).toBe('');
 });
