@@ -7,6 +7,7 @@ import { anchorOf } from '../support/markdown-anchor.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGES = globSync(['*.md', '{docs,bench,deploy}/**/*.md'], { cwd: ROOT });
+const INDEX = 'docs/README.md';
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const prose = (path: string): string => read(path).replaceAll(/^```[^]*?^```/gm, '');
 const linksOf = (path: string): string[] => Array.from(prose(path).matchAll(/\]\((?!https?:)([^)]+)\)/g), ([, link]) => link!);
@@ -26,9 +27,14 @@ test('every link leads to a file and a heading that exist', () => {
   expect(broken).toEqual([]);
 });
 
-test.each(['README.md', 'README.zh-CN.md'])('%s links to every page of the manual', (readme) => {
-  const links = linksOf(readme);
-  expect(PAGES.filter((page) => dirname(page) === 'docs' && !links.includes(page))).toEqual([]);
+test('the index links to every page of the manual', () => {
+  const linked = linksOf(INDEX).map((link) => join('docs', link));
+  const manual = PAGES.filter((page) => dirname(page) === 'docs' && page !== INDEX);
+  expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
+});
+
+test.each(['README.md', 'README.zh-CN.md'])('%s links to the index', (readme) => {
+  expect(linksOf(readme)).toContain(INDEX);
 });
 
 test('both READMEs have the same commands and figures', () => {
