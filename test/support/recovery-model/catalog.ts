@@ -28,6 +28,11 @@ const FACTS = {
 
 const generationIdOf = ({ clusterId, history }: Stored): string => `${clusterId} ${history}`;
 
+/** Returns the backups that a hint offers as a source. Those in a `diff` command are only compared. */
+export function backupsOfferedIn(hint: string): string[] {
+  return hint.replaceAll(/`etcd-warden diff [^`]*`/g, '').match(/backup-\d+/g) ?? [];
+}
+
 /** Lists one store. Most commands find it unchanged, and building a catalog is slow. */
 export class CatalogCache<Data extends Stored> {
   #last: { readonly key: string; readonly catalog: ModelCatalog<Data> } | undefined;

@@ -5,6 +5,7 @@ import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progre
 import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
 import { acceptCluster, ManualOperator, removeOthers, settle } from './by-hand.ts';
+import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
 import { checkLosses, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
@@ -73,7 +74,7 @@ function* replaceMember(world: World, host: Host, other: Host): Generator<void, 
 }
 
 function sourcesIn(text: string): string[] {
-  return [...[LATEST, OWN_DATA].filter((named) => text.includes(named)), ...(text.match(/backup-\d+/g) ?? [])];
+  return [...[LATEST, OWN_DATA].filter((named) => text.includes(named)), ...backupsOfferedIn(text)];
 }
 
 /** @param args what follows `etcd-warden recover` */

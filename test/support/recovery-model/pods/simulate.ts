@@ -3,6 +3,7 @@ import { WardenError } from '../../../../src/errors.ts';
 import { CLAIM_SCHEMA } from '../../../../src/format/claim.ts';
 import type { SetCommand } from '../../../../src/recover/decide/pods/types.ts';
 import { seeded } from '../../random.ts';
+import { backupsOfferedIn } from '../catalog.ts';
 import { execute, planOn } from './command.ts';
 import { returningWrites } from './steps.ts';
 import { type Data, FIRST_ID, type Pod, renewVolume, SetWorld } from './world.ts';
@@ -164,7 +165,7 @@ function fromVolume(claim: string): SetCommand {
 function commandsIn(hint: string, typed: SetCommand): SetCommand[] {
   const commands = Array.from(hint.matchAll(/--from-data-dir ([\w-]+)/g), ([, claim]) => ({ ...fromVolume(claim!), lost: typed.lost }));
   for (const [, words] of hint.matchAll(/add --lost ([\w,-]+)/g)) commands.push({ ...typed, lost: [...typed.lost, ...words!.split(',')] });
-  for (const [named] of hint.matchAll(/backup-\d+/g)) commands.push({ ...PLAIN, named, lost: typed.lost });
+  for (const named of backupsOfferedIn(hint)) commands.push({ ...PLAIN, named, lost: typed.lost });
   if (hint.includes('--undo')) commands.push(UNDO);
   if (hint.includes('--latest')) commands.push({ ...PLAIN, named: '--latest' });
   if (hint.includes('`etcd-warden recover`')) commands.push(PLAIN);
