@@ -38,6 +38,11 @@ test.each<[string, Partial<Rival>[], Partial<Observation>]>([
     [{ clusterId: 'd1', kind: 'predecessor' }],
     { successions: [undone('d1', 'b2'), undone('b2', 'c1')] },
   ],
+  [
+    'a superseded cluster is one again after the undo of a recovery that gave up its successor',
+    [{ clusterId: 'e5' }, { clusterId: 'b2' }],
+    { successions: [succession(), succession({ predecessor: 'b2', successor: 'e5' }), undone('b2', 'f6'), undone('e5', 'f6')] },
+  ],
 ])('rivals: %s', (_, expected, more) => {
   expect(rivalsOf(observed(LOST_TWO, more), 'a1')).toMatchObject(expected);
 });

@@ -69,10 +69,23 @@ function familyOf({ clusters, successions }: Observation, successor: string | un
 /** Follows each cluster of the family to the one that runs in its place. That must be one of our own. */
 function supersedingRivals(observed: Observation, family: Family): Rival[] {
   return [...family.ids]
-    .map((id) => supersededBy(family.records, id) ?? id)
+    .flatMap((id) => heirsOf(id, family))
     .filter((id) => !family.ownIds.includes(id))
     .filter((id) => responds(id, observed) || !wasSupersededAlongside(id, family))
     .map((id) => recordedRivalOf(id, observed, family));
+}
+
+/**
+ * Returns the clusters that may run in place of this one. Example: B supersedes A. A host of A declares B lost, recovers
+ * again, and undoes that. The record of B is still in force, but A runs again.
+ */
+function heirsOf(clusterId: string, { records }: Family): string[] {
+  const heir = supersededBy(records, clusterId);
+  if (heir === undefined) return [clusterId];
+  const last = records.findLast(({ predecessor }) => predecessor === clusterId);
+  if (last?.withdrawn !== true) return [heir];
+  const wasHeirGivenUp = records.some(({ predecessor, successor }) => predecessor === heir && successor === last.successor);
+  return wasHeirGivenUp ? [heir, clusterId] : [heir];
 }
 
 /**
