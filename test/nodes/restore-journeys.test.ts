@@ -2,7 +2,8 @@
 /** Chains of restores, plans, recoveries, interruptions and rollbacks. docs/development.md says how to run other seeds. */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, vi } from 'vitest';
+import { beforeAll, test, vi } from 'vitest';
+import { ensureBundleFiles } from '../../tools/package/bundle-files.ts';
 import { runJourney } from '../support/journeys/driver.ts';
 import { journeyOf, journeyText } from '../support/journeys/journey.ts';
 import { createWorld } from '../support/journeys/world.ts';
@@ -14,6 +15,8 @@ if (TRANSCRIPTS !== undefined) mkdirSync(TRANSCRIPTS, { recursive: true });
 
 // Each journey has hosts of its own, and three of them keep two cores busy.
 vi.setConfig({ maxConcurrency: 3 });
+// Otherwise each of them would build the bundle.
+beforeAll(async () => void (await ensureBundleFiles()));
 
 test.concurrent.for(SEEDS.map((seed) => [seed, journeyText(journeyOf(seed))] as const))(
   'the printed commands of journey %i lead to one cluster with the chosen data (%s)',
