@@ -6,6 +6,11 @@ export function isMovedAway(name: string): boolean {
   return MOVED_AWAY.test(name);
 }
 
+/** Returns the name that the data had before it was moved. */
+export function formerNameOf(name: string): string {
+  return name.replace(MOVED_AWAY, '');
+}
+
 /** `before-restore`: by a restore or a rebuild. `replaced`: by a join or a member replacement. `rolled-back`: by a rollback or an undo. */
 export type MoveReason = 'before-restore' | 'replaced' | 'rolled-back';
 

@@ -5,13 +5,14 @@ import type { DataPaths } from './data-dir.ts';
 import { exists } from './files.ts';
 import { isMemberDirectory } from './member-directory.ts';
 import { isWithin } from '../util/mounts.ts';
-import { isMovedAway, moveReasonOf } from './moved-away.ts';
+import { formerNameOf, isMovedAway, moveReasonOf } from './moved-away.ts';
 import { resolveLinks } from './paths.ts';
 
 /** Includes what an undo has moved. Returns the oldest first. */
 export async function listSetAside(directory: string): Promise<string[]> {
   const real = await resolveLinks(directory);
-  const beside = (await listNames(dirname(real))).filter((name) => name.startsWith(`${basename(real)}.`));
+  // The directory of another etcd can have this one's name as its prefix, as `etcd.events` has.
+  const beside = (await listNames(dirname(real))).filter((name) => formerNameOf(name) === basename(real));
   const paths = [...beside.map((name) => join(dirname(real), name)), ...(await listNames(real)).map((name) => join(real, name))];
   return paths.filter(isMovedAway).toSorted((a, b) => stampIn(a).localeCompare(stampIn(b)));
 }

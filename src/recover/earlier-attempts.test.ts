@@ -18,6 +18,12 @@ test('only data that a cluster has used and that was replaced is offered, the ol
   ]);
 });
 
+test('the data of another etcd on this host is not offered', async () => {
+  const files = attemptFiles();
+  files.data('etcd.events.before-restore-20270101T010000Z', 'a1');
+  expect(waysFurtherBack(await files.read(), undefined)).toEqual([]);
+});
+
 test('a host that had joined leaves the next recovery to the first host', async () => {
   const files = attemptFiles();
   files.data('etcd.replaced-20270101T010000Z', 'a1');
