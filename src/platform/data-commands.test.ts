@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
@@ -122,6 +122,19 @@ describe('the command that moves data aside', () => {
     expect(pasteWhileRunning(setAside()).status).toBe(1);
     expect(read()).toEqual(OLD);
   });
+});
+
+test('a user who may not see the data gets an error, not the report that nothing is left to do', () => {
+  write({ [`etcd/${DB}`]: 'new', [`old/${DB}`]: 'old' });
+  const lines = [
+    swapCommand({ data: at('etcd'), isMemberDirectory: false, old: at('old'), wal: undefined }),
+    setAsideCommand(at('etcd'), [at('etcd')], '.old'),
+  ];
+  const unprivileged = process.getuid?.() === 0 ? { uid: 65_534 } : {};
+  chmodSync(at(''), 0);
+  const results = lines.map((line) => spawnSync('sh', ['-c', line], { encoding: 'utf8', cwd: '/', ...unprivileged }));
+  chmodSync(at(''), 0o700);
+  for (const result of results) expect(result).toMatchObject({ status: 1, stdout: expect.stringContaining('Permission denied') });
 });
 
 test('the command for a sidecar moves only the data of the wrong cluster', () => {

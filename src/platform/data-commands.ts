@@ -33,6 +33,8 @@ export interface WalSwap {
   readonly blocker: string;
 }
 
+/** Without `sudo`, the data would seem to be absent, and the command would report that its work is done. */
+const REFUSE_IF_DENIED = '! LC_ALL=C ls -d "$data/." 2>&1 | grep "Permission denied" || exit 1';
 const NOTHING_TO_SWAP = 'exec echo "nothing changed: $old is already back, or on another host"';
 const SWAP_DATA = ['[ ! -e "$data" ] || mv -T "$data" "$data.rolled-back-$now"', 'mv -T "$old" "$data"'];
 
@@ -41,7 +43,7 @@ export function swapCommand({ data, isMemberDirectory, old, wal }: Swap): string
   const database = isMemberDirectory ? '"$data/snap/db"' : '"$data/member/snap/db"';
   const prepare = [refuseIfLocked(database), `now=${SHELL_STAMP}`];
   const moves = wal === undefined ? [`[ -e "$old" ] || ${NOTHING_TO_SWAP}`, ...prepare, ...SWAP_DATA] : swapWithWal(wal, prepare);
-  return script([`old=${quote(old)} data=${quote(data)}`, ...moves, 'echo rolled back']);
+  return script([`old=${quote(old)} data=${quote(data)}`, REFUSE_IF_DENIED, ...moves, 'echo rolled back']);
 }
 
 /** Uses the order of a restore, which restore/build/directory/publish.ts explains. The blocker also marks a swap as unfinished. */
@@ -78,6 +80,7 @@ export function setAsideCommand(dataDir: string, directories: readonly string[],
   const names: Readonly<Record<string, string>> = { [dataDir]: '"$data"', [`${dataDir}/member`]: '"$data/member"' };
   return script([
     `data=${quote(dataDir)} suffix=${suffix}`,
+    REFUSE_IF_DENIED,
     refuseIfLocked('"$data/member/snap/db"'),
     `for dir in ${directories.map((path) => names[path] ?? quote(path)).join(' ')}; do ${move}; done`,
   ]);
