@@ -5,10 +5,11 @@ import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
 import { resolveLocation } from './build/directory/location.ts';
 import { findRollbacks } from './rollback.ts';
 
+const NOW = new Date('2027-01-01T09:00:00Z');
 const nameAt = (hour: number, prefix = 'etcd.before-restore'): string => `${prefix}-20270101T0${hour}0000Z`;
 
 async function commandsFor(dataDir: string, kept: readonly string[] = [], walDir?: string): Promise<string[]> {
-  const rollbacks = await findRollbacks(await resolveLocation({ member: 'm1', dataDir, walDir }), kept);
+  const rollbacks = await findRollbacks(await resolveLocation({ member: 'm1', dataDir, walDir }), kept, NOW);
   return rollbacks.map(({ command }) => command);
 }
 
@@ -52,4 +53,17 @@ test('a rollback finds the WAL that a killed restore has moved before the data',
   mkdirSync(oldWal);
   mkdirSync(files.at(`${nameAt(2)}/member/snap`), { recursive: true });
   expect(await commandsFor(files.at('etcd'), [], files.at('wal'))).toEqual([expect.stringContaining(`oldwal=${oldWal};`)]);
+});
+
+test('a restore into an empty directory has no rollback to the data of an incident long ago', async () => {
+  const files = attemptFiles();
+  files.data('etcd.before-restore-20260301T010000Z', 'a1');
+  expect(await commandsFor(files.at('etcd'))).toEqual([]);
+});
+
+test('on a mount point, a rollback does not go back past a replacement of the member', async () => {
+  const files = attemptFiles();
+  mkdirSync(files.at(`${nameAt(1, 'etcd/member.before-restore')}/snap`), { recursive: true });
+  files.data(nameAt(2, 'etcd/etcd.replaced'), 'a2');
+  expect(await commandsFor(files.at('etcd'))).toEqual([]);
 });

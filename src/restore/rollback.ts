@@ -6,14 +6,19 @@
  *     etcd.before-restore-T3   restored; never used     skipped, because its backup has the same data
  */
 import { basename, join } from 'node:path';
-import { moveReasonOf } from '../data-dir/moved-away.ts';
+import { formerNameOf, moveReasonOf, stampOf } from '../data-dir/moved-away.ts';
 import { listSetAside } from '../data-dir/set-aside.ts';
 import { readAttempts, type SetAsideData } from '../platform/attempts/read.ts';
 import { type Swap, swapCommand, type WalSwap } from '../platform/data-commands.ts';
 import { isWithin } from '../util/mounts.ts';
 import { BLOCKER, type Directory, type TargetLocation } from './build/directory/location.ts';
 
+/** A directory without data may be the work of a killed restore. Older data beside it is from another incident. */
+const SAME_INCIDENT_MS = 24 * 3_600_000;
+
 export interface Rollback extends Pick<SetAsideData, 'clusterId' | 'builtBy'> {
+  /** The time at which an earlier run moved that data aside. Undefined if this restore did. */
+  readonly earlierStamp: string | undefined;
   /** Puts that data back, while etcd is stopped. */
   readonly command: string;
 }
@@ -22,13 +27,14 @@ export interface Rollback extends Pick<SetAsideData, 'clusterId' | 'builtBy'> {
  * @param kept the paths to which this restore has moved data
  * @returns the newest data first
  */
-export async function findRollbacks(location: TargetLocation, kept: readonly string[]): Promise<Rollback[]> {
+export async function findRollbacks(location: TargetLocation, kept: readonly string[], now: Date): Promise<Rollback[]> {
   const { data, wal } = location;
   const own = await readVersions(location);
   const rollbacks: Rollback[] = [];
-  for (const old of chooseVersions(own, kept)) {
+  for (const old of chooseVersions(own, kept, now)) {
     const swap = { ...dataSwapOf(data, old), wal: wal && walSwapOf(wal, await findOldWal(wal, old, own)) };
-    rollbacks.push({ clusterId: old.clusterId, builtBy: old.builtBy, command: swapCommand(swap) });
+    const earlierStamp = kept.includes(old.dataDir) ? undefined : old.stamp;
+    rollbacks.push({ clusterId: old.clusterId, builtBy: old.builtBy, earlierStamp, command: swapCommand(swap) });
   }
   return rollbacks;
 }
@@ -48,15 +54,18 @@ async function readVersions({ data, wal, walInside, target }: TargetLocation): P
 
 async function readSetAside(path: string, walDir: string | undefined): Promise<SetAsideData[]> {
   const { setAside } = await readAttempts({ dataDir: path, walDir });
-  // The data directory of another member can have this one's name as its prefix, as `etcd.events` has.
+  // A moved WAL can be inside the data directory too. On a mount point, a replacement uses a third name.
   const origins = [path, join(path, 'member')];
-  return setAside.filter(({ dataDir, reason, stamp }) => origins.some((origin) => dataDir === `${origin}.${reason}-${stamp}`));
+  return setAside.filter(({ dataDir, reason }) => reason === 'replaced' || origins.includes(formerNameOf(dataDir)));
 }
 
-function chooseVersions(setAside: readonly SetAsideData[], kept: readonly string[]): SetAsideData[] {
+function chooseVersions(setAside: readonly SetAsideData[], kept: readonly string[], now: Date): SetAsideData[] {
   // What this restore has moved is the newest, even if the clock was set back.
   const justMoved = setAside.filter(({ dataDir }) => kept.includes(dataDir));
   const earlier = setAside.filter((each) => !justMoved.includes(each) && each.reason !== 'rolled-back');
+  const incidentStart = stampOf(new Date(now.getTime() - SAME_INCIDENT_MS));
+  if (justMoved.length === 0 && earlier.every(({ stamp }) => stamp < incidentStart)) return [];
+
   const chain: SetAsideData[] = [];
   for (const version of [...justMoved, ...earlier.toReversed()]) {
     // The data of a replaced member can never start again.

@@ -154,6 +154,14 @@ describe('the result of a restore', () => {
     expect(screen).toMatch(/LAST .* an earlier restore.* the original data \(cluster a1\).* FIRST/);
   });
 
+  test('gives the date of each way back to data that an earlier run has moved', () => {
+    const old = { command: 'FIRST', earlierStamp: '20260301T010000Z' };
+    for (const rollbacks of [[old], [{ command: 'LAST' }, old]]) {
+      const screen = screenOf({ platform: 'systemd', members: ONE, into: 'in place' }, rollbacks).replaceAll(/\s+/g, ' ');
+      expect(screen).toContain('the original data, as it was on 2026-03-01 01:00 UTC');
+    }
+  });
+
   test('names a flag that would collide with a printed variable', () => {
     const host = { nextSettings: { m1: settingsOf([`--data-dir=${OLD_DIR}`]) } };
     expect(screenOf({ platform: 'systemd', members: ONE, into: 'beside stopped', host })).toContain('also remove --data-dir');

@@ -1,4 +1,5 @@
 /** Formats the way back from a restore: stop, swap and start. */
+import { stampText } from '../../data-dir/moved-away.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { indented, type Text, verbatim } from '../output/text.ts';
@@ -14,8 +15,9 @@ export function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text 
   return [
     headingOf(around !== undefined, hasOtherHosts),
     commandLines(around === undefined ? swaps : [around.stop, ...swaps, around.start]),
+    [...new Set(byMember.map(destinationText))],
     earlier.map(earlierText),
-    hasOtherHosts && earlier.length > 0 && 'go equally far back on all hosts',
+    hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',
     byMember.flat().some(({ builtBy }) => builtBy === 'recover') && 'after that, `etcd-warden recover --undo` goes back past the recovery',
   ];
 }
@@ -27,13 +29,23 @@ function headingOf(hasStopAndStart: boolean, hasOtherHosts: boolean): string {
     : 'to roll back, stop etcd, run this, and start etcd:';
 }
 
-function earlierText({ command, clusterId, builtBy }: Rollback): Text {
-  const what = builtBy === undefined ? 'the original data' : 'older data';
+/** Says nothing if the only way back leads to the data that was just replaced. */
+function destinationText([newest, older]: readonly Rollback[]): string | undefined {
+  if (newest === undefined) return undefined;
+  if (newest.earlierStamp === undefined && older === undefined) return undefined;
+  return `that leads to ${dataText(newest)}`;
+}
+
+function earlierText(rollback: Rollback): Text {
+  return [`to go further back, to ${dataText(rollback)}, use this \`sh\` line instead:`, commandLines([rollback.command])];
+}
+
+/** An earlier restore may be months ago, so the time matters. The cluster ID lets the operator compare the hosts. */
+function dataText({ clusterId, builtBy, earlierStamp }: Rollback): string {
+  const origins = { restore: 'the data of an earlier restore', recover: 'the data of a recovery', none: 'the original data' };
   const cluster = clusterId === undefined ? '' : ` (cluster ${clusterId})`;
-  return [
-    `that leads to the data of an earlier restore, on which etcd has run. For ${what}${cluster}, use this \`sh\` line instead:`,
-    commandLines([command]),
-  ];
+  const time = earlierStamp === undefined ? 'just before this restore' : `on ${stampText(earlierStamp)}`;
+  return `${origins[builtBy ?? 'none']}${cluster}, as it was ${time}`;
 }
 
 function commandLines(lines: readonly string[]): Text {

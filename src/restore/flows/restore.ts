@@ -119,7 +119,7 @@ export async function runRestore(
       performed,
       plan,
       brief,
-      rollbacks: await findAllRollbacks(done),
+      rollbacks: await findAllRollbacks(done, context.now()),
       notReplaced,
       runningOn: host.runningOn,
       recover: recoverCommandOf(options, prepared, planInput),
@@ -129,10 +129,10 @@ export async function runRestore(
   }
 }
 
-async function findAllRollbacks({ built }: PerformedRestore): Promise<FinishedRestore['rollbacks']> {
+async function findAllRollbacks({ built }: PerformedRestore, now: Date): Promise<FinishedRestore['rollbacks']> {
   const kept = built.targets.flatMap((target) => target.kept);
   const rollbacks = new Map<string, Rollback[]>();
-  for (const location of built.locations) rollbacks.set(location.target.member, await findRollbacks(location, kept));
+  for (const location of built.locations) rollbacks.set(location.target.member, await findRollbacks(location, kept, now));
   return rollbacks;
 }
 
