@@ -142,7 +142,7 @@ describe('the result of a restore', () => {
     ['kubeadm', /own lines:\n.*kube-apiserver.*kill.*etcd\.yaml.*kill.*\n +SWAP\n.*etcd\.yaml.*kube-apiserver/],
     ['plain', /stop all members, run each host's own line, and start them:\n +SWAP\n/],
   ] as const)('has the whole way back on %s', (platform, wayBack) => {
-    expect(screenOf({ platform, members: THREE, into: 'in place' })).toMatch(wayBack);
+    expect(screenOf({ platform, members: THREE, into: 'in place', changes: { unit: 'etcd' } })).toMatch(wayBack);
   });
 
   test('says where each of two ways back leads', () => {
