@@ -8,7 +8,7 @@ import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
-import { besideOriginal, omittedMemberWarnings } from '../plan/old-members.ts';
+import { besideOriginal, formerMemberWarnings, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
@@ -66,7 +66,9 @@ export async function runPlan(
     const isEtcdRunningHere = replacesHostDirectories && prepared.platform.local?.some(({ isRunning }) => isRunning) === true;
     const input = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
-    const memberWarnings = replacesHostDirectories ? [...omittedMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)] : [];
+    const memberWarnings = replacesHostDirectories
+      ? [...omittedMemberWarnings(input), ...formerMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)]
+      : [];
     const keys = isRancher ? NO_KEY_FINDINGS : await searchKeys({ ...options, canCancel: true }, prepared, inputs, context);
     const sourceWarnings = [...prepared.warnings, ...v2WarningsOf(prepared)];
     const warnings = [...sourceWarnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...keys.warnings, ...keys.leftOutNotes];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
-import { besideOriginal, omittedMemberWarnings } from './old-members.ts';
+import { besideOriginal, formerMemberWarnings, omittedMemberWarnings } from './old-members.ts';
 import { planRestore } from './plan.ts';
 
 const members = [1, 2, 3].map((n) => ({ name: `m${n}`, peerUrls: [`http://10.0.0.${n}:2380`], clientUrls: [], isLearner: false }));
@@ -31,3 +31,12 @@ test.each(['systemd', 'kubeadm'] as const)(
     expect(commandsFor('c=http://host:2380')).toMatch(/systemctl stop etcd|etcd\.yaml/);
   },
 );
+
+test('after an attempt that left m1 alone, the other members of the backup are neither stopped nor started', () => {
+  const oldMembers = members.map((member, index) => ({ ...member, id: BigInt(index) }));
+  const replacement = { members: members.slice(0, 1), omitted: [], original: [] };
+  const input = plannedInput({ platform: 'systemd', oldMembers, replacement }, 'm1=http://10.0.0.1:2380');
+  const steps = planRestore(input).steps.filter(({ name }) => ['stop-others', 'stop-etcd', 'start-etcd'].includes(name));
+  expect(steps.map(({ where }) => where)).toEqual(['this host (m1)', 'this host (m1)']);
+  expect(formerMemberWarnings(input)).toEqual([expect.stringContaining('m2, m3')]);
+});

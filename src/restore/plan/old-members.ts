@@ -18,10 +18,31 @@ export function omittedMemberWarnings({ replacement }: PlanInput): string[] {
   return [all === undefined ? risk : `${risk}. To restore all members, use \`${command('--initial-cluster', all)}\``];
 }
 
+export function formerMemberWarnings(input: PlanInput): string[] {
+  const former = formerMembersOf(input);
+  if (former.length === 0) return [];
+  return [`this plan does not restore ${namesOf(former)} of the backup. Do not start their old data: it can form a second cluster`];
+}
+
+/**
+ * Returns the members that only the backup lists. An earlier attempt may have left them stopped, with a quorum of old data.
+ * They get no stop command, because their hosts may have another use by now.
+ */
+function formerMembersOf({ oldMembers = [], replacement, cluster }: PlanInput): MemberAddresses[] {
+  const { members = [], original = [] } = replacement ?? {};
+  const replacedUrls = new Set(members.flatMap(({ peerUrls }) => peerUrls));
+  const isReplaced = ({ peerUrls }: MemberAddresses): boolean => peerUrls.some((url) => replacedUrls.has(url));
+  const isInPlace = original.length === 0 && oldMembers.some(isReplaced);
+  if (!isInPlace) return [];
+  const currentNames = new Set([...members, ...cluster.members].map(({ name }) => name));
+  return oldMembers.filter((member) => member.name !== '' && !isReplaced(member) && !currentNames.has(member.name));
+}
+
 export function withOldMembers(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): readonly PlanStep[] {
   const { omitted = [], original = [] } = input.replacement ?? {};
   const isAfterRestore = input.host !== undefined;
-  if (isAfterRestore || omitted.length + original.length === 0) return steps;
+  const hasOtherMembers = omitted.length + original.length + formerMembersOf(input).length > 0;
+  if (isAfterRestore || !hasOtherMembers) return steps;
   return steps.flatMap((each) => {
     const stops = each.name === 'stop-etcd' ? omitted.map((member) => stopOmitted(each, member)) : [];
     const own = onRestoredHosts(each, input, members);
