@@ -7,8 +7,8 @@ const ROOT = join(import.meta.dirname, '../..');
 
 /** 0.1.0 */
 export const FIRST_RELEASE = 'eb648394';
-/** 1.5.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
-export const LAST_RELEASE = '4af17adf';
+/** 1.6.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
+export const LAST_RELEASE = '7df86024';
 
 /** @param path relative to the root of the repository */
 export async function readFromCommit(commit: string, path: string): Promise<string> {
