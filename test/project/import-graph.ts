@@ -55,6 +55,7 @@ const PLAIN_FILES = new Set([
   'util/values.ts',
   'util/fallback.ts',
   'etcd/cluster/voters.ts',
+  'etcd/cluster/presence.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',
   'util/quote.ts',

@@ -3,16 +3,22 @@ import { basename, dirname } from 'node:path';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findCredentialPath, UNIT_CREDENTIALS } from '../../config/load/secret.ts';
 import { envNameOfFlag } from '../../config/options/option.ts';
-import type { Secret } from '../../config/types.ts';
+import type { ClusterConfig, Secret } from '../../config/types.ts';
 import { peerStoresOf } from '../../restore/flows/peer-stores.ts';
 import type { PeerSource } from '../../restore/plan/types.ts';
-import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
+import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { orUndefined } from '../../util/fallback.ts';
-import type { RestoreCall } from './plan.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from './plan-input.ts';
 import { FROM_ENVIRONMENT, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 
-export async function readPeerSource({ invocation, settings, inputs }: RestoreCall, prepared: PreparedRestore): Promise<PeerSource> {
+interface PlanCall {
+  readonly invocation: RestoreInvocation;
+  readonly settings: ClusterConfig | undefined;
+  readonly inputs: RestoreInputs;
+}
+
+export async function readPeerSource({ invocation, settings, inputs }: PlanCall, prepared: PreparedRestore): Promise<PeerSource> {
   const { backup, encrypted } = prepared.request.source;
   const { shared, segments, hasSignatures } = peerStoresOf(prepared, inputs, settings?.signing.trusted ?? []);
   const read = { stores: shared, cluster: backup?.cluster, isEncrypted: encrypted, hasSignatures };
