@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { inventoryResult } from '../../../../test/support/daemon-fakes.ts';
 import type { ErrorCode } from '../../../errors.ts';
-import { taskIntervalMsOf } from './interval.ts';
+import { inventoryIntervalMsOf, taskIntervalMsOf } from './interval.ts';
 import { NOTHING_STORED, withInventory } from './stored-backups.ts';
 
 const MINUTE = 60_000;
@@ -17,4 +17,9 @@ test.each<[string, { isActiveDaemon: boolean; code?: ErrorCode; ageMs?: number; 
   const stores = [{ store: 's3', newestVerifiedMs: 0, missing: 0, ...(code && { error: { code, message: 'no' } }) }];
   const stored = withInventory(NOTHING_STORED, inventoryResult(0, { stores }), false);
   expect(taskIntervalMsOf(stored, { isActiveDaemon, maxAgeMs, nowMs: ageMs })).toBe(expectedMs);
+});
+
+test('a daemon lists its stores less often once it has waited a day for accept-cluster', () => {
+  const stored = { ...NOTHING_STORED, unaccepted: { lineage: 'l2', clusterId: 'b2' } };
+  expect([23, 25].map((hours) => inventoryIntervalMsOf(stored, hours * 3_600_000))).toEqual([30_000, 300_000]);
 });

@@ -15,6 +15,9 @@ const UNREADY_STANDBY_INTERVAL_MS = 60_000;
 const MIN_INTERVAL_MS = 10_000;
 /** `accept-cluster` writes only to the stores, and the operator then waits for the daemon to become ready. */
 const ACCEPTANCE_INTERVAL_MS = 30_000;
+/** A clone may never be accepted, and stores bill each listing. */
+const LONG_WAIT_MS = 24 * 3_600_000;
+const LONG_WAIT_INTERVAL_MS = 5 * 60_000;
 
 interface IntervalFacts {
   readonly isActiveDaemon: boolean;
@@ -33,9 +36,13 @@ export function taskIntervalMsOf({ inventory, newest }: StoredBackups, { isActiv
   return Math.min(limitMs, Math.max(MIN_INTERVAL_MS, maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
 }
 
-/** Returns the interval of the inventories that run without the other tasks. */
-export function inventoryIntervalMsOf(stored: StoredBackups): number {
-  return awaitsAcceptance(stored) && !hasUnlistedStore(stored.inventory) ? ACCEPTANCE_INTERVAL_MS : Infinity;
+/**
+ * Returns the interval of the inventories that run without the other tasks.
+ * @param waitedMs how long the daemon has asked for `accept-cluster`
+ */
+export function inventoryIntervalMsOf(stored: StoredBackups, waitedMs: number): number {
+  if (!awaitsAcceptance(stored) || hasUnlistedStore(stored.inventory)) return Infinity;
+  return waitedMs < LONG_WAIT_MS ? ACCEPTANCE_INTERVAL_MS : LONG_WAIT_INTERVAL_MS;
 }
 
 /** Whether the proof window has opened since the last run while backups are waiting for a proof. */

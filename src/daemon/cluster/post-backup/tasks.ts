@@ -17,7 +17,7 @@ import { InventoryTask } from './inventory.ts';
 import { KeyIndexTask } from './key-indexes.ts';
 import { ProofTask } from './proofs.ts';
 import { PruneTask } from './prune.ts';
-import { NOTHING_STORED, type StoredBackups } from './stored-backups.ts';
+import { awaitsAcceptance, NOTHING_STORED, type StoredBackups } from './stored-backups.ts';
 import { SweepTask } from './sweep.ts';
 
 /** Once one store has responded, the first inventory waits this long for the other stores. */
@@ -38,6 +38,7 @@ export class PostBackupTasks {
   #rerunRequested = false;
   #startedMs = -Infinity;
   #endedMs = 0;
+  #unacceptedSinceMs: number | undefined;
 
   /**
    * @param relatedClusterId returns the ID of the running cluster, if it took part in a recovery
@@ -137,7 +138,9 @@ export class PostBackupTasks {
       maxAgeMs: this.#config.backup.maxAgeMs,
       nowMs: this.#context.clock.now(),
     });
-    const nextInventoryMs = this.#endedMs + inventoryIntervalMsOf(this.stored);
+    const sinceMs = this.#unacceptedSinceMs ?? nowMs;
+    this.#unacceptedSinceMs = awaitsAcceptance(this.stored) ? sinceMs : undefined;
+    const nextInventoryMs = this.#endedMs + inventoryIntervalMsOf(this.stored, nowMs - sinceMs);
     if (this.#isDue(nowMs, intervalMs)) this.start();
     else if (nowMs >= nextInventoryMs) this.#running = this.#track(this.#inventory.run());
     const nextRunMs = this.#startedMs + intervalMs;
