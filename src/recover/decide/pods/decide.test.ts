@@ -198,6 +198,10 @@ describe('an unfinished run', () => {
     for (const run of [RESTORED, STARTED, { ...STARTED, state: 'undoing' as const }]) expect(recover(run, BY_HAND)).toMatchObject(AFRESH);
   });
 
+  test('has no bearing if its new cluster ID is on a volume to which it cannot have copied yet', () => {
+    expect(recover(STOPPED, three(built))).toMatchObject(AFRESH);
+  });
+
   test('does not replace data that has arrived since the stop, unless the source was named and the screen shows it', () => {
     const pods = [built(0), withData(1, { index: '901', revision: '801' })];
     expect(recover(RESTORED, pods)).toMatchObject({ rule: 'quorum-returned' });

@@ -12,7 +12,9 @@ export type Content = 'new' | 'old' | 'advanced' | 'foreign' | 'none';
 export function contentOf(pod: PodFacts, run: PastPodRun): Content {
   const disk = diskOf(pod);
   if (disk?.clusterId === undefined) return 'none';
-  if (disk.clusterId === run.successor) return 'new';
+  // The copies follow the record of the build. Before that, only a manual start can have spread the new cluster ID.
+  const mayBeBuilt = pod.name === run.builder || run.restoreRecord !== undefined;
+  if (disk.clusterId === run.successor) return mayBeBuilt ? 'new' : 'foreign';
   if (!hasWrites(disk)) return 'none';
   if (run.before === undefined) return 'old';
 
