@@ -126,7 +126,10 @@ export class ClusterController {
       schedule: this.#schedule,
       observation: () => this.#observer.observation,
       recordsChanges: () => this.#config.backup.enabled && this.#config.changes.keepMs !== undefined,
-      yieldToStandby: () => this.#candidacy.yieldToStandby(),
+      yieldToStandby: () => {
+        this.#recording.onYield();
+        this.#candidacy.yieldToStandby();
+      },
     });
     this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
     this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name, storeIds) });

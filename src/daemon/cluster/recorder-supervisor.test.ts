@@ -54,6 +54,25 @@ describe('change log recording', () => {
     expect(jobs.kinds()).toEqual(['record', 'record']);
   });
 
+  test.each<[string, Partial<RecordingReport>]>([
+    ['a store has the changes', { storedMs: START_MS + MINUTE_MS }],
+    ['the change log needs a backup', { need }],
+  ])('goes on after the daemon has yielded, until %s', async (_, end) => {
+    const { tick, tell: sendReport, jobs, lead, recording, clock } = open();
+    tick();
+    sendReport({ problem: 'the bucket is full' });
+    await clock.advance(MINUTE_MS);
+    recording.onYield();
+    lead({ role: 'standby', leader: 'other' });
+    tick();
+    expect(jobs.started[0]!.signal.aborted).toBe(false);
+    expect(recording.status()).toBeUndefined();
+    sendReport(end);
+    tick();
+    expect(jobs.started[0]!.signal.aborted).toBe(true);
+    expect(jobs.kinds()).toEqual(['record']);
+  });
+
   test('restarts after a reload that changes its settings, and with a delay after a crash', async () => {
     const { tick, jobs, recording, clock } = open();
     tick();

@@ -49,6 +49,8 @@ export class RecorderSupervisor {
   #startMs = -Infinity;
   #backupMs = -Infinity;
   #backup: Promise<void> | undefined;
+  /** When this daemon last yielded to a standby, in Unix milliseconds. */
+  #yieldedMs: number | undefined;
 
   constructor(config: ClusterConfig, context: ClusterContext, backups: Backups) {
     this.#context = context;
@@ -85,10 +87,19 @@ export class RecorderSupervisor {
     return this.#uploaded;
   }
 
+  /**
+   * Keeps the job running, also on a standby, until a store has all changes up to now. If no host can write to the stores,
+   * a successor cannot continue the change log, because etcd soon compacts the revisions after its stored end.
+   */
+  onYield(): void {
+    this.#yieldedMs = this.#context.clock.now();
+  }
+
   /** Starts and stops the job, and takes a backup if the job needs one. @returns when to call this again */
   tick(nowMs: number): number {
     const { clock, leadership, stopping } = this.#context;
-    if (this.#config.changes.keepMs === undefined || !isActive(leadership()) || stopping.aborted) {
+    const shouldRecord = isActive(leadership()) || this.#isHandoverPending;
+    if (this.#config.changes.keepMs === undefined || !shouldRecord || stopping.aborted) {
       this.#stop('this daemon no longer records the change log');
       this.#reset();
       return Infinity;
@@ -98,20 +109,28 @@ export class RecorderSupervisor {
     if (this.#run === undefined && monotonicMs >= this.#startMs) this.#start();
     const isNeeded = this.#report?.need !== undefined && this.#backup === undefined;
     if (isNeeded && monotonicMs >= this.#backupMs) this.#takeBackup(monotonicMs);
-    this.#recordMetrics(nowMs);
+    if (isActive(leadership())) this.#recordMetrics(nowMs);
+    else this.#removeMetrics();
     const waits = [this.#run === undefined ? this.#startMs : Infinity, isNeeded && this.#backup === undefined ? this.#backupMs : Infinity];
     return nowMs + Math.min(...waits) - monotonicMs;
   }
 
   status(): RecordingFacts | undefined {
     const { everyMs, keepMs } = this.#config.changes;
-    if (keepMs === undefined || this.#sinceMs === undefined) return undefined;
+    if (keepMs === undefined || this.#sinceMs === undefined || !isActive(this.#context.leadership())) return undefined;
     return { everyMs, keepMs, sinceMs: this.#sinceMs, report: this.#report };
   }
 
   async close(): Promise<void> {
     this.#stop('the daemon is shutting down');
     await this.#run?.done;
+  }
+
+  get #isHandoverPending(): boolean {
+    if (this.#yieldedMs === undefined || this.#report === undefined) return false;
+    const { need, storedMs = -Infinity } = this.#report;
+    // A standby takes no backup.
+    return need === undefined && storedMs < this.#yieldedMs;
   }
 
   #start(): void {
@@ -200,6 +219,11 @@ export class RecorderSupervisor {
     if (this.#sinceMs === undefined) return;
     this.#sinceMs = undefined;
     this.#report = undefined;
+    this.#yieldedMs = undefined;
+    this.#removeMetrics();
+  }
+
+  #removeMetrics(): void {
     for (const name of GAUGES) this.#context.metrics.remove(name, { cluster: this.#config.name });
   }
 }

@@ -22,7 +22,7 @@ export class ChangeLogTask {
 
   /** Uploads the local segments, because the daemon that is now active cannot read this daemon's directory. */
   async deliver(): Promise<void> {
-    if (!this.#isEnabled || !this.#mayHaveLocalSegments) return;
+    if (!this.#isEnabled || !this.#mayHaveLocalSegments || this.#isRecording) return;
     const result = await runTaskJob(this.#context, { kind: 'deliver', request: { cluster: this.#context.config().name } });
     this.#mayHaveLocalSegments = result === undefined || result.waiting > 0;
   }
@@ -34,6 +34,12 @@ export class ChangeLogTask {
 
   get #isEnabled(): boolean {
     return this.#context.config().changes.keepMs !== undefined;
+  }
+
+  /** A daemon that has yielded may still record. That job uploads the segments itself. */
+  get #isRecording(): boolean {
+    const { config, queue } = this.#context;
+    return queue.list().some(({ kind, cluster, state }) => kind === 'record' && cluster === config().name && state === 'running');
   }
 
   async #join(): Promise<void> {
