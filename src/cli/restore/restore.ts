@@ -107,7 +107,13 @@ async function dispatch(given: RestoreCall, onSwap: OnSwap, noBackupError?: Ward
 
 async function withOwnEtcd(call: RestoreCall, options: RestoreOptions): Promise<RestoreCall> {
   const { invocation, inputs } = call;
-  const request = { ...options, catalog: inputs.catalog, access: inputs.access, isAssumed: !invocation.loaded.hasConnection };
+  const request = {
+    ...options,
+    catalog: inputs.catalog,
+    access: inputs.access,
+    isAssumed: !invocation.loaded.hasConnection,
+    printsPlan: invocation.options.plan === true,
+  };
   return { ...call, inputs: { ...inputs, ...(await identifyOwnEtcd(request, invocation.context)) } };
 }
 

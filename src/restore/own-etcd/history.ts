@@ -9,6 +9,7 @@ import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { parseFingerprint } from '../../format/fingerprint.ts';
 import { type Head, readHead } from '../../mvcc/head.ts';
+import { readRecords } from '../../platform/attempts/records.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
@@ -23,6 +24,8 @@ export interface KnownHistory {
   readonly salt: string;
   readonly revision: bigint;
   readonly records: readonly string[];
+  /** Set for a backup that is older than the chosen one. It may have only the first writes, which a neighbor has too. */
+  readonly olderBackupId?: string;
 }
 
 /** Includes other backups of the chosen generation, because an earlier attempt may have restored one of those. */
@@ -43,6 +46,7 @@ export async function readHistories(
     salt: saltOf(manifest),
     revision: BigInt(manifest.revision),
     records: manifest.history?.records ?? [],
+    ...(BigInt(manifest.revision) < BigInt(chosen.manifest.revision) && { olderBackupId: manifest.id }),
   }));
 }
 
@@ -55,15 +59,19 @@ async function readFileHistory(path: string, signal: AbortSignal): Promise<Known
   return history === undefined ? [] : [history];
 }
 
-/** False also if the database is missing or unreadable. */
+/** An older backup counts only where it was restored. False also if the database is missing or unreadable. */
 export async function continuesHistory(
-  { effective: { readAt } }: EtcdInstance,
+  { effective: { readAt, dataDir } }: EtcdInstance,
   histories: readonly KnownHistory[],
   signal: AbortSignal,
+  root: string,
 ): Promise<boolean> {
   if (readAt === undefined) return false;
   const continues = await readDatabase(databaseIn(readAt.dataDir), signal, async (bucket, head, limited) => {
-    for (const history of histories) {
+    const restores = dataDir === undefined ? [] : await readRecords(join(root, dataDir)).catch(() => []);
+    const restoredIds = restores.map(({ source }) => source.backup);
+    const relevant = histories.filter(({ olderBackupId }) => olderBackupId === undefined || restoredIds.includes(olderBackupId));
+    for (const history of relevant) {
       const matches = async (records: readonly string[]): Promise<boolean> =>
         (await compareFingerprints(records, bucket, head, { salt: history.salt, signal: limited })).kind === 'same';
       if ((await matches(decisiveRecordsOf(history))) && (await matches(history.records))) return true;

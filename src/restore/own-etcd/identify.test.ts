@@ -1,9 +1,16 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { backupAt, catalogOf } from '../../../test/support/backups/generations.ts';
+import { sampleManifest, sampleRestore } from '../../../test/support/backups/manifests.ts';
 import { boltFile } from '../../../test/support/database/bolt-file.ts';
 import { recordsOf } from '../../../test/support/database/records.ts';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
+import { withFile } from '../../archive/file-access.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { saltOf, takeFingerprints } from '../../catalog/history/fingerprints.ts';
+import type { Backup } from '../../catalog/types.ts';
+import { encodeRestoreRecord } from '../../format/restore-record.ts';
 import { identifyOwnEtcd } from './identify.ts';
 
 const host = useFakeHost();
@@ -34,6 +41,17 @@ function databaseOf(keys: readonly string[]): Buffer {
   return boltFile({ key: recordsOf(changes), meta: [] }).bytes;
 }
 
+async function backupOf(keys: readonly string[]): Promise<Backup> {
+  host.write({ 'backup.db': databaseOf(keys) });
+  const revision = BigInt(keys.length + 1);
+  const { signal } = new AbortController();
+  const records = await withFile(join(host.root, 'backup.db'), async (file) => {
+    const bucket = await (await openBolt(file)).bucket('key', signal);
+    return takeFingerprints(bucket!, { revision }, { salt: saltOf(sampleManifest()), signal });
+  });
+  return backupAt(keys.length, { revision: String(revision), history: { relation: 'same', raftIndex: String(revision), records } });
+}
+
 function addContainer(name: string, keys: readonly string[], { pid, port }: { pid?: number; port?: string } = {}): void {
   const args = [`--data-dir=/${name}`, '--listen-client-urls=http://0.0.0.0:2379'];
   host.write({
@@ -52,10 +70,19 @@ function addContainer(name: string, keys: readonly string[], { pid, port }: { pi
     fakeProcess(host.root, pid, { argv: ['etcd', ...args], environment: [], cgroup: `0::/docker/${name}`, addresses: ['172.18.0.2'] });
 }
 
-async function identify({ dataDir, isAssumed = true }: { dataDir?: string; isAssumed?: boolean } = {}) {
+async function identify(given: Partial<Parameters<typeof identifyOwnEtcd>[0]> = {}) {
   host.write({ 'snapshot.db': databaseOf(SAVED) });
   const source = { file: join(host.root, 'snapshot.db'), revision: undefined };
-  const request = { source, dataDir, directory: '/', catalog: undefined, access: ACCESS, isAssumed };
+  const request = {
+    source,
+    dataDir: undefined,
+    directory: '/',
+    catalog: undefined,
+    access: ACCESS,
+    isAssumed: true,
+    printsPlan: true,
+    ...given,
+  };
   const { instances, access } = await identifyOwnEtcd(request, { signal: new AbortController().signal, now: () => new Date() }, host.root);
   return { eligible: instances.filter(({ isUnproved }) => isUnproved !== true).map(({ unit }) => unit), endpoints: access?.endpoints };
 }
@@ -96,4 +123,26 @@ test.each([
 test('a neighbor that has published the default port is not queried', async () => {
   addContainer('neighbor', ['collection'], { pid: 7, port: '2379' });
   expect(await identify()).toEqual({ eligible: [], endpoints: undefined });
+});
+
+test('a preview or a restore still queries an emptied container at the default port', async () => {
+  addContainer('emptied', [], { pid: 7, port: '2379' });
+  expect(await identify({ printsPlan: false })).toEqual({ eligible: [], endpoints: ACCESS.endpoints });
+});
+
+test('a plain etcd at the default port is queried, although its data may not be replaced', async () => {
+  fakeProcess(host.root, 7, { argv: ['etcd', '--data-dir=/plain'], environment: [] });
+  expect(await identify({ dataDir: '/new' })).toEqual({ eligible: [], endpoints: ACCESS.endpoints });
+});
+
+test('an older backup with only the first writes identifies a container only if it was restored there', async () => {
+  const first = await backupOf(['schema']);
+  const chosen = await backupOf(SAVED);
+  const given = { source: { reference: chosen.id }, catalog: catalogOf([first, chosen]) };
+  addContainer('other', ['schema', 'collection']);
+  expect((await identify(given)).eligible).toEqual([]);
+
+  const record = sampleRestore({ source: { ...sampleRestore().source, backup: first.id } });
+  host.write({ 'other.restore.json': encodeRestoreRecord(record) });
+  expect((await identify(given)).eligible).toEqual(['other']);
 });

@@ -22,6 +22,8 @@ import { continuesHistory, readHistories } from './history.ts';
 interface Request extends Pick<RestoreOptions, 'source' | 'dataDir' | 'directory'>, Pick<RestoreInputs, 'catalog' | 'access'> {
   /** No option named the endpoints. */
   readonly isAssumed: boolean;
+  /** `--plan` was given. */
+  readonly printsPlan: boolean;
 }
 
 interface Identified {
@@ -53,9 +55,8 @@ export async function identifyOwnEtcd(request: Request, context: Context, root =
   // Beside a certain member, a container with the same history is only a copy.
   const hasCertainMember = all.some((instance) => !ambiguous.includes(instance) && hasDistinctId(instance, request));
   if (access === undefined || !isAssumed || hasCertainMember) return { instances, access };
-  const leadsToNeighbor = unproved.some(
-    (instance) => instance.pid !== undefined && (serving.includes(instance) || isPublishedAt(instance, access)),
-  );
+  // An etcd that was emptied has no evidence either. A preview and a restore must still compare with it.
+  const leadsToNeighbor = request.printsPlan && unproved.some((instance) => instance.pid !== undefined && isPublishedAt(instance, access));
   return { instances, access: assumedAccessOf(access, own, leadsToNeighbor) };
 }
 
@@ -81,13 +82,18 @@ function isServiceUrl(url: string): boolean {
 
 async function findOwn(candidates: readonly EtcdInstance[], request: Request, context: Context, root: string): Promise<EtcdInstance[]> {
   const named = await select(candidates, (instance) => isNamed(instance, request, root));
-  const proved = named.length > 0 ? named : await findByHistory(candidates, request, context);
+  const proved = named.length > 0 ? named : await findByHistory(candidates, request, context, root);
   return candidates.filter((instance) => proved.some((member) => member === instance || arePeers(member, instance)));
 }
 
-async function findByHistory(candidates: readonly EtcdInstance[], request: Request, context: Context): Promise<EtcdInstance[]> {
+async function findByHistory(
+  candidates: readonly EtcdInstance[],
+  request: Request,
+  context: Context,
+  root: string,
+): Promise<EtcdInstance[]> {
   const histories = await readHistories(request, request.catalog, context);
-  const found = await select(candidates, (instance) => continuesHistory(instance, histories, context.signal));
+  const found = await select(candidates, (instance) => continuesHistory(instance, histories, context.signal, root));
   // A copy of a project has the history of its original.
   const hasCopies = found.some(({ effective: a }) => found.some(({ effective: b }) => a.name === b.name && a.dataDir !== b.dataDir));
   return hasCopies ? [] : found;
