@@ -32,3 +32,8 @@ test('a denied container is told its UID, an operator to use sudo, and a pod not
 test('the advice to hide a secret keeps it readable for the container', () => {
   expect(howToMakePrivate('/run/secrets/key', IMAGE, 65532)).toMatch(/chown 65532.*chmod 600/);
 });
+
+test('no advice takes a file away from etcd or the daemon', () => {
+  expect(permissionHint(IMAGE, 65532)).toMatch(/If etcd .* keep its owner/);
+  expect(howToMakePrivate('/run/secrets/key', IMAGE, 0)).toMatch(/chown DAEMON_UID.*keep its owner/);
+});

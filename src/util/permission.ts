@@ -5,6 +5,9 @@ import { command } from './quote.ts';
 
 export const SUDO_HINT = 'run the command with sudo';
 
+/** A mounted key or directory may be etcd's own, and etcd would lose its access. */
+const SHARED_FILE_NOTE = 'If etcd or another service uses it too, keep its owner, and mount a copy';
+
 export function isDenied(error: unknown): boolean {
   return isErrno(error, 'EACCES', 'EPERM');
 }
@@ -18,7 +21,7 @@ export function canUseSudo(env: NodeJS.ProcessEnv = process.env, uid = process.g
 /** Says how to get access to a file. Returns undefined for root, a service and a pod. */
 export function permissionHint(env: NodeJS.ProcessEnv = process.env, uid = process.geteuid?.() ?? 0): string | undefined {
   if (uid !== 0 && isStandaloneContainer(env))
-    return `this container runs as UID ${uid}: on the host, \`${command('chown', String(uid))}\` what is mounted there, or set \`user:\` (--user) to its owner`;
+    return `this container runs as UID ${uid}: on the host, \`${command('chown', String(uid))}\` what is mounted there, or set \`user:\` (--user) to its owner. ${SHARED_FILE_NOTE}`;
   return canUseSudo(env, uid) ? SUDO_HINT : undefined;
 }
 
@@ -30,5 +33,7 @@ export function permissionHintFor(error: unknown): string | undefined {
 /** Says how to hide a file from other users. A container that does not own the file would lose its access too. */
 export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = process.geteuid?.() ?? 0): string {
   if (!isStandaloneContainer(env)) return `run \`${command('chmod', '600', path)}\``;
-  return `on the host, run \`${command('chown', String(uid))}\` and \`chmod 600\` on the file that is mounted there`;
+  // A restore runs as root, but shares its files with the daemon.
+  const owner = uid === 0 ? 'DAEMON_UID' : String(uid);
+  return `on the host, run \`${command('chown', owner)}\` and \`chmod 600\` on the file that is mounted there. ${SHARED_FILE_NOTE}`;
 }
