@@ -7,16 +7,21 @@ import type { Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import type { AdviceFacts, DockerFacts } from './types.ts';
 
+const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
+
 /**
  * Call this only if no member responds.
+ * @param root replaces `/` in tests
  * @returns undefined unless this is a Docker host, and the endpoints may mean one of its containers
  */
-export async function readDockerFacts(endpoints: readonly string[], signal: AbortSignal): Promise<DockerFacts | undefined> {
-  if (!(await hasDocker())) return undefined;
-  const instances = await withDockerFacts(await listInstances(signal), undefined, signal);
+export async function readDockerFacts(endpoints: readonly string[], signal: AbortSignal, root = '/'): Promise<DockerFacts | undefined> {
+  if (!(await hasDocker(root))) return undefined;
+  const instances = await withDockerFacts(await listInstances(signal, root), undefined, signal, root);
   const isDefault = endpoints.every((url) => isGeneric(url) && url.endsWith(':2379'));
   const meant = instances.filter(({ effective }) => isDefault || effective.clientUrls.some((url) => endpoints.includes(url)));
-  const mayMeanContainer = (isDefault || meant.length > 0) && meant.every(({ platform }) => platform === 'docker');
+  // With TLS, this is rather a kubeadm node that has Docker installed, and has lost etcd's manifest.
+  const mayBeRemoved = isDefault && !endpoints.some((url) => url.startsWith('https:'));
+  const mayMeanContainer = (mayBeRemoved || meant.length > 0) && meant.every(({ platform }) => platform === 'docker');
   if (!mayMeanContainer) return undefined;
   const unreached = meant.filter(
     ({ pid, container }) => pid !== undefined && container !== undefined && !endpoints.includes(container.endpoint ?? ''),
@@ -36,13 +41,12 @@ function reachStep(members: readonly EtcdInstance[], { endpoints, warden }: Advi
     addresses.length === 0
       ? 'no listener of that etcd is known outside its container: check its --listen-client-urls'
       : "a container's IP can change, so do not save it";
+  const howToReach = `${obstacle}. Publish the client port on 127.0.0.1, or run etcd-warden in etcd's network: ${COMPOSE_TUTORIAL}`;
   return {
     title: `connect to ${members.map(({ label }) => label).join(', ')}`,
     why: `etcd is running there, but this host does not reach it at ${endpoints.join(', ')}`,
     commands: addresses.length === 0 ? [] : [warden('status', '--endpoints', addresses.join(','))],
-    notes: isPublished
-      ? []
-      : [`${obstacle}. Publish the client port on 127.0.0.1, or run etcd-warden in etcd's network: ${COMPOSE_TUTORIAL}`],
+    notes: isPublished ? [NEIGHBOR_NOTE] : [NEIGHBOR_NOTE, howToReach],
     decision: true,
   };
 }

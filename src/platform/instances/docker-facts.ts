@@ -11,8 +11,8 @@ import { readIdentity } from './list.ts';
 import { isAnyOnThisHost, isGeneric } from './match.ts';
 import type { ContainerNetwork, EtcdInstance, Launch } from './types.ts';
 
-export async function hasDocker(): Promise<boolean> {
-  return exists(await findDockerRoot('/'));
+export async function hasDocker(root = '/'): Promise<boolean> {
+  return exists(await findDockerRoot(root));
 }
 
 /**
