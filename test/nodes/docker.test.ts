@@ -70,6 +70,27 @@ test.for([
   expect(await type(2)).toContain('"ready":true');
 });
 
+test('the shipped service reports that the container of etcd was removed, and recovers without a restart', async () => {
+  await using project = new Project(host, 'removed');
+  await project.up({ etcd: ETCD_BY_FLAGS });
+  await runStep('tutorial-compose.md', 1, { hosts: { host: [host] }, placeholders: { CHECKOUT }, env: { HOME: project.directory } });
+  const readiness = (): Promise<string> => outputOf(project, 'curl -sS --max-time 10 127.0.0.1:9378/readyz');
+  const startTime = (): Promise<string> => project.sh("docker inspect -f '{{.State.StartedAt}}' $(docker compose ps -q etcd-warden)");
+  await expect.poll(readiness, WAIT).toContain('"ready":true');
+  const started = await startTime();
+
+  await project.sh('docker compose rm --stop --force etcd');
+  await expect.poll(readiness, WAIT).toContain('"ready":false');
+
+  await project.sh('docker compose up --detach --no-deps --pull never etcd');
+  await expect.poll(readiness, WAIT).toContain('"ready":true');
+  await project.etcdctl('put key returned');
+  const warden = 'docker compose exec -T etcd-warden etcd-warden';
+  await project.sh(`${warden} backup`);
+  expect(await project.sh(`${warden} get latest key`)).toContain('returned');
+  expect(await startTime()).toBe(started);
+});
+
 describe('the image', () => {
   const environment = {
     ETCD_WARDEN_ENDPOINTS: 'etcd:2379',
