@@ -463,6 +463,11 @@ describe('the plan', () => {
     expect(commands(RKE2)).toContain('type rke2-killall.sh && systemctl stop rke2-server && rke2-killall.sh');
   });
 
+  test('for RKE2 and k3s moves the data to the same name each time, so that a repetition spares the rejoined member', () => {
+    const [stopAndMove] = rancherReplacement(RKE2, 'node-a-1a2b3c4d');
+    expect(stopAndMove?.commands.at(-1)).toContain('suffix=.replaced-node-a-1a2b3c4d;');
+  });
+
   test('for a cluster that Rancher manages is done in Rancher', () => {
     const steps = rancherReplacement(RKE2, 'node-a-1a2b3c4d', { managedBy: '/marker', splitRoles: false });
     expect(steps[0]).toMatchObject({ title: expect.stringContaining('delete the machine node-a in Rancher'), decision: true });

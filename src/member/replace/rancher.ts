@@ -1,9 +1,9 @@
 import type { Rancher } from '../../platform/rancher.ts';
+import { setAsideCommand } from '../../platform/data-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
-import { command } from '../../util/quote.ts';
+import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
-import { moveDirectoryCommand } from './step-text.ts';
 
 /**
  * RKE2 and k3s add and remove etcd members themselves, and a manually added member would lack their certificates and
@@ -27,12 +27,16 @@ export function rancherReplacement({ name, product, server, config, port, kubect
       },
       { title: 'wait until the new member is a voter', commands: ['etcd-warden member list'] },
     ];
+
+  // The suffix names the old member, so a repeated command leaves the data of its successor alone.
+  const dataDir = `${server}/db/etcd`;
+  const moveAside = setAsideCommand(dataDir, [dataDir], quote(`.replaced-${member}`));
   return [
     {
       title: 'stop the server and move its database aside',
       why: `${product} replaces its members itself, so etcd-warden does not add one. The other servers must have quorum`,
       where: nodeLocation,
-      commands: [...stop('').commands, moveDirectoryCommand(`${server}/db/etcd`)],
+      commands: [...stop('').commands, moveAside],
       notes: host === undefined ? [`if the node has ${config}.d/50-rancher.yaml, skip these steps: ${inRancher}`] : [],
     },
     {

@@ -104,7 +104,7 @@ export function moveDataCommand({ dataDir, walDir }: Pick<DataPaths, 'dataDir'> 
   return setAsideCommand(dataDir, [`${dataDir}/member`, ...(walDir === undefined ? [] : [walDir])], `.replaced-${stamp}`);
 }
 
-export function moveDirectoryCommand(dataDir: string): string {
+function moveDirectoryCommand(dataDir: string): string {
   return setAsideCommand(dataDir, [dataDir], `.replaced-${SHELL_STAMP}`);
 }
 
