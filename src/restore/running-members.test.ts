@@ -146,7 +146,7 @@ describe('probing', () => {
 
   test('a member reports its cluster ID', async () => {
     const url = `http://${await listen(fakePeer('cdf818194e3a8c32'))}`;
-    expect(await probe(url)).toEqual({ member: 'm1', url, clusterId: 0xcdf818194e3a8c32n, started: [] });
+    expect(await probe(url)).toEqual({ member: 'm1', url, clusterId: 0xcdf818194e3a8c32n, members: [], started: [] });
   });
 
   test('a process counts as listening even if it is not etcd, closes the connection, never responds or does not speak TLS', async () => {

@@ -1,10 +1,10 @@
 /** Keeps a restore and an unfinished `recover` on this host from working against each other. */
 import { asError } from '../../errors.ts';
-import { endRecovery } from '../../platform/attempts/end-recovery.ts';
 import { hasBegun, type OpenJournal, undoCommandOf } from '../../platform/attempts/journals.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 import { isPlan, type RestorePurpose } from '../prepare/purpose.ts';
 import { refuseOverRecovery } from '../unfinished-recovery.ts';
@@ -44,7 +44,9 @@ export async function endUnfinishedRecoveries({ request, everyTarget }: Prepared
 async function end(journal: OpenJournal): Promise<string> {
   const { name, units = [], dependents = [] } = journal.member;
   const recovery = `the interrupted recovery of ${memberText(name)}`;
-  const failure = await endRecovery(journal, AbortSignal.timeout(END_TIMEOUT_MS)).catch(asError);
+  // This loads the YAML parser, which most restores do not need.
+  const { endRecovery } = await import('../../platform/attempts/end-recovery.ts');
+  const failure = await endRecovery(journal, abortAfter(END_TIMEOUT_MS)).catch(asError);
   if (failure instanceof Error) return `${recovery} may still keep etcd stopped: ${failure.message}. Fix that, and repeat this restore`;
   const clients = [...units, ...dependents];
   if (clients.length === 0) return `this restore has ended ${recovery}`;
