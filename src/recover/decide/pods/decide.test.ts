@@ -307,6 +307,15 @@ describe('an undo', () => {
     expect(lostIn(undo(FINISHED, [cleaned(0), built(1)]))).toContain('the source on data-etcd-0');
   });
 
+  test.each([{ revision: '800' }, { revision: '1000800', raisedFrom: '800' }])(
+    'names a source that got its writes after the confirmation: %o',
+    (restoreRecord) => {
+      const histories = { ...FINISHED.histories, kept: { ...FINISHED.histories.kept, revision: '1' } };
+      const plan = undo({ ...FINISHED, histories, restoreRecord }, [cleaned(0), built(1)]);
+      expect(lostIn(plan)).toContain('the source on data-etcd-0 at revision 800');
+    },
+  );
+
   test('does not end a cluster that has served if all old data is gone', () => {
     expect(undo(FINISHED, [cleaned(0), pod(1, UNKNOWN)])).toMatchObject({ rule: 'nothing-to-undo' });
     expect(undo(FINISHED, [cleaned(0), built(1), withData(2)])).toMatchObject({ action: 'undo', cleaned: [{ name: 'etcd-0' }] });

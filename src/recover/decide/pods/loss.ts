@@ -94,9 +94,11 @@ function evidenceSinceStart({ restoreRecord }: PastPodRun, written: Written): Ev
   return restoreRecord === undefined ? UNCOMPARED : { kind: 'forked', after: restoreRecord.revision };
 }
 
-function sourceOf({ histories: { kept } }: PastPodRun): OtherHistory {
-  const name = kept.kind === 'disk' ? `the source on ${kept.name}` : kept.name;
-  return { ...kept, name, evidence: UNCOMPARED };
+/** Clients can write to a volume between the confirmation and the stop, so only the build knows its last revision. */
+function sourceOf({ histories: { kept }, restoreRecord }: PastPodRun): OtherHistory {
+  if (kept.kind !== 'disk') return { ...kept, evidence: UNCOMPARED };
+  const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision ?? kept.revision;
+  return { ...kept, name: `the source on ${kept.name}`, revision, evidence: UNCOMPARED };
 }
 
 /** Unless the old data includes the source of the recovery, it may lack writes that the recovery has brought back. */

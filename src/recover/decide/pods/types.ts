@@ -78,7 +78,7 @@ export interface PastPodRun extends PastRebuild {
   /** By member. It is set before any data is moved. A member that has got a new PVC since is left out. */
   before?: Readonly<Record<string, VolumeBefore>>;
   /** Set once the builder has the new data. */
-  restoreRecord?: { readonly revision: string };
+  restoreRecord?: { readonly revision: string; readonly raisedFrom?: string };
   /** The members that have their new data, with the paths of the old data. */
   oldData: Record<string, readonly string[]>;
 }
