@@ -35,13 +35,14 @@ export function backupsOfferedIn(hint: string): string[] {
 
 /** Lists one store. Most commands find it unchanged, and building a catalog is slow. */
 export class CatalogCache<Data extends Stored> {
-  #last: { readonly key: string; readonly catalog: ModelCatalog<Data> } | undefined;
+  readonly #listed = new Map<string, ModelCatalog<Data>>();
 
   /** @param stored only grows */
   list(stored: readonly Data[], isAccepted: (data: Data) => boolean): ModelCatalog<Data> {
     const key = stored.map(isAccepted).join();
-    if (this.#last?.key !== key) this.#last = { key, catalog: new ModelCatalog(stored, isAccepted) };
-    return this.#last.catalog;
+    const catalog = this.#listed.get(key) ?? new ModelCatalog(stored, isAccepted);
+    this.#listed.set(key, catalog);
+    return catalog;
   }
 }
 
@@ -62,7 +63,7 @@ export class ModelCatalog<Data extends Stored> {
         keyCount: writes.length,
         revision: String(writes.length + 1),
       };
-      return { ...FACTS, id, generationId: manifest.lineage, timeMs: index, asOfMs: index, manifest };
+      return { id, generationId: manifest.lineage, timeMs: index, asOfMs: index, manifest, ...FACTS };
     });
     for (const [index, { id }] of listed.entries()) this.#dataById.set(id, stored[index]!);
 

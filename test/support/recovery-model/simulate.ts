@@ -73,6 +73,11 @@ function* replaceMember(world: World, host: Host, other: Host): Generator<void, 
   }
 }
 
+function isSame(one: Typed, other: Typed): boolean {
+  if (one.host !== other.host || one.command.mode !== other.command.mode || one.command.named !== other.command.named) return false;
+  return one.command === other.command || JSON.stringify(one.command) === JSON.stringify(other.command);
+}
+
 function sourcesIn(text: string): string[] {
   return [...[LATEST, OWN_DATA].filter((named) => text.includes(named)), ...backupsOfferedIn(text)];
 }
@@ -218,7 +223,7 @@ export class Story {
       isHonest,
       print: (text) => {
         const all = [...this.#advice.slice(-6), ...this.#commandsIn(text, { host, command })];
-        this.#advice = [...new Map(all.map((each) => [JSON.stringify([each.host.name, each.command]), each])).values()];
+        this.#advice = all.filter((each, index) => all.findIndex((other) => isSame(each, other)) === index);
         if (text.includes('member replace')) this.#replaceable.add(host);
         this.#hint = { host, text };
       },
@@ -283,7 +288,7 @@ export class Story {
       if (data !== undefined) present.push(data);
       for (const each of aside) present.push(each);
     }
-    if (this.#disks.some((data) => !present.includes(data))) world.fail('data was deleted');
+    if (this.#disks.some((data, index) => data !== present[index] && !present.includes(data))) world.fail('data was deleted');
     this.#disks = present;
   }
 

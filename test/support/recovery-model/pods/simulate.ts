@@ -46,6 +46,7 @@ const EVENTS: Readonly<Record<string, (world: SetWorld, pod: Pod) => unknown>> =
     world.rivals = [{ ...claim, successor: world.newClusterId(), predecessors: [data?.clusterId ?? FIRST_ID] }];
   },
 };
+const NAMED_EVENTS = Object.entries(EVENTS);
 
 function restoreByHand(world: SetWorld, clusterId: string, { writes }: Data, index = 1): void {
   const data = { clusterId, history: world.next(), index, writes };
@@ -77,7 +78,7 @@ export function simulatePods(seed: number, outcomes: Map<string, number>): void 
 }
 
 function causeEvent(world: SetWorld): void {
-  const [name, event] = world.pick(Object.entries(EVENTS));
+  const [name, event] = world.pick(NAMED_EVENTS);
   const pod = world.pick(world.pods);
   world.note(event.length > 1 ? `${name} (${pod.name})` : name);
   event(world, pod);
@@ -137,11 +138,9 @@ class Operator {
   #run(work: Generator<void, void>, killPercent: number): boolean {
     const world = this.#world;
     for (;;) {
-      const before = world.presentWrites();
+      const before = world.pods.map(({ data }) => data);
       const { done } = work.next();
-      const after = new Set([...world.presentWrites(), ...returningWrites(world)]);
-      const dropped = [...before].filter((write) => !after.has(write) && !world.covered.writes.has(write));
-      if (dropped.length > 0) world.fail(`the writes ${dropped.join(', ')} are dropped without saying so`);
+      checkReplaced(world, before);
       if (done === true) return true;
       if (world.chance(15)) world.write();
       if (world.chance(killPercent)) {
@@ -155,6 +154,14 @@ class Operator {
     const name = `pods ${outcome}`;
     this.#outcomes.set(name, (this.#outcomes.get(name) ?? 0) + 1);
   }
+}
+
+/** @param before the data of each pod before the last move */
+function checkReplaced(world: SetWorld, before: readonly (Data | undefined)[]): void {
+  const replaced = before.filter((data) => world.pods.every((pod) => pod.data !== data));
+  const uncovered = replaced.flatMap((data) => data?.writes ?? []).filter((write) => !world.covered.writes.has(write));
+  const dropped = uncovered.filter((write) => !world.hasWrite(write) && !returningWrites(world).includes(write));
+  if (dropped.length > 0) world.fail(`the writes ${dropped.join(', ')} are dropped without saying so`);
 }
 
 function fromVolume(claim: string): SetCommand {

@@ -104,9 +104,12 @@ export class SetWorld {
   /** Returns the pods that have a quorum, and the data of their leader. */
   quorum(): { readonly pods: Pod[]; readonly data: Data } | undefined {
     const running = this.pods.filter((pod) => this.isRunning(pod));
-    const groups = Map.groupBy(running, ({ data }) => data!.history).values();
-    const pods = [...groups].find((group) => group.length * 2 > this.pods.length);
-    return pods && { pods, data: pods.map(({ data }) => data!).toSorted((a, b) => b.index - a.index)[0]! };
+    for (const { data: own } of running) {
+      const pods = running.filter(({ data }) => data!.history === own!.history);
+      if (pods.length * 2 <= this.pods.length) continue;
+      return { pods, data: pods.map(({ data }) => data!).reduce((best, each) => (each.index > best.index ? each : best)) };
+    }
+    return undefined;
   }
 
   write(): void {
@@ -119,11 +122,9 @@ export class SetWorld {
     this.note(`write ${write} reaches ${quorum.pods.map(({ name }) => name).join(', ')}`);
   }
 
-  /** Returns the writes in the data directories of the pods. */
-  presentWrites(): Set<number> {
-    const writes = new Set<number>();
-    for (const data of new Set(this.pods.map((pod) => pod.data))) for (const write of data?.writes ?? []) writes.add(write);
-    return writes;
+  /** Whether the data directory of any pod has it. */
+  hasWrite(write: number): boolean {
+    return this.pods.some(({ data }) => data?.writes.includes(write));
   }
 
   /** Keeps the old data on the volume. */
