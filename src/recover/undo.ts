@@ -5,6 +5,7 @@ import { probePeers } from '../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import { hex } from '../etcd/ids.ts';
+import type { ListedMember } from '../etcd/types.ts';
 import type { Succession } from '../format/succession.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
@@ -20,7 +21,7 @@ import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
 import { recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
-import { putOldDataBack } from './host/old-data.ts';
+import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
@@ -213,17 +214,23 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
   const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
   const listed = disk?.summary.members.map(listedFrom) ?? inJournal.map(listedOf);
+  const joined = endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }, ...(await readLeftMembers(journal, signal))];
   const probe = new AddressProbe(member, context);
-  const [cluster] = await Promise.all([
-    probe.describe(member.identity?.clusterId, listed),
-    probe.probeMembers(endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }]),
-  ]);
+  const [cluster] = await Promise.all([probe.describe(member.identity?.clusterId, listed), probe.probeMembers(joined)]);
   const there = cluster.members.find(({ state, clientUrls }) => state === 'listens' && clientUrls.includes(endpoint ?? ''));
   const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));
   const observed = await probe.observe([cluster], [], { ...recorded, successions: [...recorded.successions, ...withdrawnOf(journal)] });
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, isForced });
   if (refusal !== undefined) throw refusal;
+}
+
+/** Returns the members of the cluster that this host has left. The old data may not list their hosts. */
+async function readLeftMembers(journal: SavedJournal, signal: AbortSignal): Promise<ListedMember[]> {
+  const undone = await locateUndoneData(journal);
+  if (undone === undefined) return [];
+  const disk = await inspectMemberData(undone.dataDir, undone.walDir, signal).catch(() => undefined);
+  return disk?.summary.members.map(listedFrom) ?? [];
 }
 
 /** A member that starts without a quorum serves only its peers, so this uses the peer certificate of this host's member. */

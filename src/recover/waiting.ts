@@ -15,6 +15,7 @@ import { wait } from '../util/waiting.ts';
 import { serveClaim } from './claim-port.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
+import { type LateMember, possibleJoinersOf, withLateMembers } from './decide/late-members.ts';
 import { locationOf, othersOf, ownClusterOf } from './decide/members.ts';
 import { hasChangedHost, recordedIn } from './decide/progress.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
@@ -96,6 +97,7 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   const service = serviceOf(member);
   let mayBeStarting = false;
   while (!(await service.isStarted(signal))) {
+    await addLateMembers(journal, context);
     const gate = await claimCluster(journal, context);
     if (gate.action === 'refuse') throw gate;
     if (gate.action === 'go') {
@@ -113,6 +115,18 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   if (gate.action !== 'refuse' || gate.rule !== 'rival') return;
   await service.stop(signal);
   throw gate;
+}
+
+async function addLateMembers({ member: own, rebuild, earlier }: RebuildJournal, context: RecoverContext): Promise<void> {
+  const probe = new AddressProbe(own, context);
+  const found = await Promise.all(
+    possibleJoinersOf(rebuild.clusters, earlier).map(async (former): Promise<LateMember[]> => {
+      const clientUrls = probe.clientUrlsOf(former);
+      const response = await probe.responseAt(clientUrls);
+      return response === undefined ? [] : [{ clusterId: response.clusterId, member: { ...former, id: response.memberId, clientUrls } }];
+    }),
+  );
+  rebuild.clusters = withLateMembers(rebuild.clusters, found.flat());
 }
 
 type FinalGate = Exclude<Gate, { action: 'await-withdrawal' }>;

@@ -87,8 +87,9 @@ export function findSecondQuorum(observed: Observation, run: PastRun, { lost, jo
     return secondQuorumRefusal(`${undoOrJoinHint(rival.host)}${ifLost}`);
   }
 
-  if (run.mode !== 'join' || !mayRecoverThere(observed, run, { lost, joinedPeer })) return undefined;
-  const joined = hostOf(run.joining.endpoint);
+  const recovering = run.mode === 'join' ? findRecoveringEndpoint(observed, run, { lost, joinedPeer }) : undefined;
+  if (recovering === undefined) return undefined;
+  const joined = hostOf(recovering);
   return secondQuorumRefusal(
     `run \`etcd-warden recover --undo\` on ${joined}, or start its old member, then again on this host. If that host is off and stays off, add ${command('--lost', joined)}`,
   );
@@ -118,11 +119,24 @@ function isOverruled(observed: Observation, successor: string): boolean {
   return supersededBy(observed.successions, successor) === ownClusterOf(observed).clusterId;
 }
 
+/** The host after `--join` may only have joined too. The claim names the host of the recovery, which leaves last. */
+function findRecoveringEndpoint(observed: Observation, { joining, successor }: PastJoin, start: OldStart): string | undefined {
+  if (successor !== undefined && isOverruled(observed, successor)) return undefined;
+  if (mayRecoverAt(joining.endpoint, observed, start)) return joining.endpoint;
+
+  const claim = observed.claims.find((each) => each.successor === successor);
+  if (claim === undefined || hostOf(claim.clientUrl) === hostOf(joining.endpoint)) return undefined;
+  if (supersededBy(observed.successions, claim.successor) !== undefined) return undefined;
+  const isThisHost = ownClusterOf(observed).members.some(
+    ({ state, clientUrls }) => state === 'self' && clientUrls.includes(claim.clientUrl),
+  );
+  return !isThisHost && mayRecoverAt(claim.clientUrl, observed, { lost: start.lost, joinedPeer: undefined }) ? claim.clientUrl : undefined;
+}
+
 /** A refused connection is no evidence: a successor may be starting, or about to be restarted. */
-function mayRecoverThere(observed: Observation, { joining, successor }: PastJoin, { lost, joinedPeer }: OldStart): boolean {
-  if (successor !== undefined && isOverruled(observed, successor)) return false;
-  const found = observed.running.find(({ endpoint }) => endpoint === joining.endpoint)?.clusterId ?? joinedPeer;
+function mayRecoverAt(endpoint: string, observed: Observation, { lost, joinedPeer }: OldStart): boolean {
+  const found = observed.running.find((each) => each.endpoint === endpoint)?.clusterId ?? joinedPeer;
   if (found !== undefined) return found !== ownClusterOf(observed).clusterId && !isOverruled(observed, found);
-  const there = othersOf(observed.clusters).find(({ clientUrls }) => clientUrls.includes(joining.endpoint));
-  return !isNamedIn(lost, hostOf(joining.endpoint)) && (there === undefined || !isDeclared(there, lost));
+  const there = othersOf(observed.clusters).find(({ clientUrls }) => clientUrls.includes(endpoint));
+  return !isNamedIn(lost, hostOf(endpoint)) && (there === undefined || !isDeclared(there, lost));
 }

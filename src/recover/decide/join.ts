@@ -81,7 +81,7 @@ export function unrelatedRefusal(
     `cluster ${clusterId} at ${endpoint} has no record that it supersedes ${predecessor === undefined ? `a cluster with the member ${name}` : `cluster ${predecessor}`}`,
     hasRecovered
       ? 'if both hosts have recovered the same cluster, run `etcd-warden recover --undo` here first. Otherwise check the host after --join'
-      : 'check the host after --join. To add this host to that cluster anyway, use `etcd-warden member add`',
+      : 'check the host after --join. If `recover` there waits for this member, stop etcd on this host. To add this host to that cluster anyway, use `etcd-warden member add`',
   );
 }
 

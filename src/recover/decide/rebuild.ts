@@ -23,6 +23,7 @@ import type {
   Gather,
   GatheredFacts,
   HostFacts,
+  Observation,
   OldCluster,
   OldMember,
   PastRebuild,
@@ -53,7 +54,7 @@ export function decideRebuild(
   const superseded = supersededClusters(situation, source);
   if (superseded instanceof Refusal) return superseded;
   const checked = withMemberList(superseded, situation.staleMembers ?? []);
-  const clusters = withLostRivals(checked, lostRivals);
+  const clusters = withDeclaredRivals({ ...situation, clusters: withLostRivals(checked, lostRivals) }, command.lost);
   const toldToStop = toldToStopEarlier(facts, ownClusterOf({ clusters }));
   return {
     action: 'rebuild',
@@ -76,7 +77,7 @@ export function decideResume(facts: Facts, run: PastRebuild): Outcome {
   const rivals = rivalsOf(superseded, run.successor);
   const rival = rivals.find((each) => !isDeclaredLost(each, lost));
   if (rival !== undefined) return rivalRefusal(rival, run.mayHaveServed);
-  const clusters = withLostRivals(superseded.clusters, rivals);
+  const clusters = withDeclaredRivals(superseded, lost, run.successor);
   // A member that serves clients already cannot make things worse by becoming known.
   if (run.mayHaveServed === true && host.isStarted) return { ...resumeAsConfirmed(run), clusters };
 
@@ -160,6 +161,13 @@ function withLostRivals(clusters: readonly OldCluster[], rivals: readonly Rival[
   return [...clusters, ...unlisted.map(lostCluster)];
 }
 
+/** A lost rival can have rivals of its own. The steps would find them, so `--lost` has to cover them too. */
+function withDeclaredRivals(observed: Observation, lost: readonly string[], successor?: string): OldCluster[] {
+  const declared = rivalsOf(observed, successor).filter((rival) => isDeclaredLost(rival, lost));
+  const clusters = withLostRivals(observed.clusters, declared);
+  return clusters.length === observed.clusters.length ? clusters : withDeclaredRivals({ ...observed, clusters }, lost, successor);
+}
+
 /** The cluster of the newest backup is superseded too if this host has lost it, for example after a new `kubeadm init`. */
 function supersededClusters(situation: SituationFacts, source: GatheredFacts['source']): OldCluster[] | Refusal {
   const { stored, twins = [] } = situation;
@@ -172,8 +180,9 @@ function supersededClusters(situation: SituationFacts, source: GatheredFacts['so
   const members = stored.members.length > 0 ? stored.members : source.members;
   if (clusterId === own.clusterId) return withMemberList([own], members);
 
-  // After a restore, both clusters have the same addresses, and an open port does not show whose it is. That member has to stop anyway.
-  const ownUrls = stored.isRestored ? own.members.flatMap(({ peerUrls }) => peerUrls) : [];
+  // After a restore or a recovery, both clusters have the same addresses, and an open port does not show whose it is.
+  // That member has to stop anyway.
+  const ownUrls = own.members.filter(({ state }) => stored.isRestored || state === 'listens').flatMap(({ peerUrls }) => peerUrls);
   const mayBeOwn = ({ state, peerUrls }: OldMember): boolean => state === 'listens' && peerUrls.some((url) => ownUrls.includes(url));
   const running = members.find((member) => isRunning(member) && !mayBeOwn(member));
   if (running !== undefined)

@@ -74,6 +74,16 @@ describe('after an undo that reached no store', () => {
     expect(script.recover('n2', OWN_DATA)).toContain('the recovery on n1 has claimed');
   });
 
+  test('a member that was left behind, and cannot join, is told to stop for the recovery that waits for it', () => {
+    const script = leaveN2Behind(new Script(1, 1));
+    Object.assign(script.world.host('n2'), { isStopped: false, hasServed: false });
+    script.recover('n1', OWN_DATA);
+    expect(script.recover('n2', '--join n1')).toContain('stop etcd on this host');
+    script.story.followHint();
+    script.proceed('n1');
+    expect(script.world.host('n1').journal?.state).toBe('finished');
+  });
+
   test('the old cluster is not recovered beside the recovery of a member that was left behind', () => {
     const script = leaveN2Behind();
     script.suffer('n1', 'stops etcd');
@@ -168,6 +178,82 @@ test('a recovery that was undone is no rival, even after the undo of its success
   script.suffer('n2', 'stops etcd');
   recoverOnN1(script, []);
   expect(script.world.isCovered).toBe(true);
+});
+
+test.each(['n1', 'n4'])('a recovery on %s waits for the hosts that have joined since its confirmation', (name) => {
+  const script = new Script(4);
+  script.suffer('n4', 'loses its disk');
+  script.suffer('n3', 'stops etcd');
+  recoverOnN1(script, ['n2']);
+  script.recover('n2', '--undo');
+  script.recover(name, '--latest', () => true);
+  for (const late of ['n2', 'n3']) script.recover(late, '--join n1');
+  if (name !== 'n1') script.recover('n1', `--join ${name}`);
+  script.proceed(name);
+  expect(script.writable()).toEqual(['n2,n3']);
+  for (const late of ['n2', 'n3']) script.recover(late, `--join ${name}`);
+  script.proceed(name);
+  expect(script.writable()).toEqual([name]);
+});
+
+describe('the undo of a host that has joined through another one, which has left since,', () => {
+  function joinThroughN2(script: Script): void {
+    script.suffer('n3', 'stops etcd');
+    recoverOnN1(script, ['n2']);
+    script.recover('n3', '--join n2');
+    script.recover('n2', '--undo');
+  }
+
+  test('waits for the host of the recovery while that is cut off', () => {
+    const script = new Script(3);
+    joinThroughN2(script);
+    script.recover('n3', '--undo', ({ isHeld }) => isHeld);
+    script.suffer('n1', 'changes sides');
+    script.proceed('n3');
+    expect(script.recover('n3', '--undo')).toContain('--undo` on n1');
+    script.recover('n1', '--undo');
+    script.recover('n3', '--undo');
+    expect(script.writable()).toEqual(['n2,n3']);
+  });
+
+  test('finds the new cluster without a store, on a host that the old data does not list', () => {
+    const script = new Script(3);
+    script.suffer('n3', 'toggles the store');
+    joinThroughN2(script);
+    script.world.host('n3').journal!.old!.members = script.world.initial.slice(1);
+    expect(script.recover('n3', '--undo')).toContain('--undo` on n1');
+    expect(script.writable()).toEqual(['n1']);
+  });
+});
+
+test('a silent member of a cluster that the store has missed is not taken for one of the backed-up cluster', () => {
+  const script = new Script(4);
+  script.world.store.backups.push({ ...script.world.host('n1').data! });
+  script.suffer('n1', 'toggles the store');
+  recoverOnN1(script, ['n2', 'n3', 'n4']);
+  for (const name of ['n1', 'n2']) script.suffer(name, 'is lost');
+  for (const name of ['n3', 'n4']) script.suffer(name, 'reboots');
+  script.recover('n3', OWN_DATA);
+  script.recover('n4', '--join n3');
+  for (const name of ['n3', 'n4']) script.proceed(name);
+  expect(script.writable()).toEqual(['n3,n4']);
+});
+
+test('--lost also covers a rival that only another lost rival leads to', () => {
+  const script = new Script(3);
+  script.suffer('n3', 'loses its disk');
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1', `${OWN_DATA} --lost n2,n3`);
+  const first = script.clusterOn('n1');
+  script.suffer('n1', 'is lost');
+  for (const host of script.world.hosts) host.onlyJoins = false;
+  script.recover('n2', `${OWN_DATA} --lost ${first},n1,n3`);
+  script.recover('n2', `--undo --lost ${first}`);
+  script.suffer('n2', 'is lost');
+  script.world.host('n3').onlyJoins = false;
+  expect(script.recover('n3', `backup-1 --lost ${first},n2`)).toContain('add --lost c0');
+  script.recover('n3', `backup-1 --lost ${first},n2,c0`);
+  expect(script.writable()).toEqual(['n3']);
 });
 
 describe('a write that only a destroyed disk had', () => {

@@ -20,6 +20,9 @@ const served = rebuildRun({ successor: 'b2', mayHaveServed: true, done: ['restor
 const undone = rebuildRun({ state: 'undone', owesStores: true });
 const UNREAD: Read[] = [{ member: 'n1', outcome: 'unknown', reason: 'login failed' }];
 
+const overruled = (predecessor: string, successor: string) =>
+  succession({ predecessor, successor, choice: { clusterId: predecessor, serial: 1, time: 'noon' } });
+
 function leaving(states: State[], learner = ''): Given {
   return { journal: joinRun(), successor: observed([], { clusters: [withLearner(clusterOf(states), learner)], reads: QUORUM }) };
 }
@@ -54,6 +57,21 @@ test.each<[string, object, Given]>([
     {
       journal: served,
       successor: observed(['self'], { successions: [succession({ choice: { clusterId: 'c1', serial: 1, time: 'noon' } })] }),
+    },
+  ],
+  [
+    'follows a choice of the cluster before the old one',
+    UNDO,
+    { journal: served, successor: observed(['self'], { successions: [overruled('d1', 'c1'), overruled('c1', 'b2')] }) },
+  ],
+  [
+    'follows that choice also if that cluster was recovered itself',
+    UNDO,
+    {
+      journal: served,
+      successor: observed(['self'], {
+        successions: [succession({ predecessor: 'e5', successor: 'd1' }), overruled('d1', 'c1'), overruled('c1', 'b2')],
+      }),
     },
   ],
   ['of a learner ends no quorum', { endsQuorum: false }, leaving(['self', 'responds', 'unknown'], 'n1')],

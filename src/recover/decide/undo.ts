@@ -1,5 +1,5 @@
 /** Decides `recover --undo`. */
-import { supersededBy } from '../../format/succession.ts';
+import { type Succession, supersededBy } from '../../format/succession.ts';
 import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
@@ -66,8 +66,9 @@ function refuseWithoutData(run: PastRun, host: HostFacts): Refusal | undefined {
 /** The host of the recovery comes last, and ends the new cluster. */
 function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Refusal | UndoDecision {
   const later = supersededBy(successions, recordedIn(run, 'successor'));
-  if (later !== undefined && run.rebuild.clusters.every(({ clusterId }) => clusterId !== later)) {
-    const host = successions.findLast(({ successor }) => successor === later)?.host ?? 'HOST';
+  const recovery = successions.findLast(({ successor }) => successor === later);
+  if (recovery !== undefined && !ancestorsOf(run, successions).has(later)) {
+    const { host } = recovery;
     return new Refusal(
       'successor-in-use',
       `cluster ${later} has superseded the cluster of this recovery since`,
@@ -82,6 +83,13 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
     `the new cluster has ${plural(running.length, 'another running member', 'other running members')}: ${running.map(({ name }) => name).join(', ')}`,
     `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that has nothing to undo leaves with \`etcd-warden member remove\`; without a quorum, stop its etcd`,
   );
+}
+
+/** Returns the clusters that this recovery and the earlier ones have replaced. An operator may have chosen any of them since. */
+function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): Set<string | undefined> {
+  const ids = new Set(rebuild.clusters.map(({ clusterId }) => clusterId));
+  for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
+  return ids;
 }
 
 /** A host that joined is removed first, so the others need the majority of a smaller cluster. */

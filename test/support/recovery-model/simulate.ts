@@ -323,6 +323,10 @@ export class Story {
     const { host, text } = this.#hint;
     this.#hint = undefined;
     if (text.includes('member remove') && host.journal?.state === 'undoing') removeOthers(world, host);
+    const isAwaited = world.hosts.some(
+      ({ journal }) => journal?.mode === 'rebuild' && journal.state === 'running' && journal.rebuild.running.includes(host.name),
+    );
+    if (isAwaited && text.includes('stop etcd on this host')) this.suffer(host, 'stops etcd');
     const name = /stop etcd on (n\d)/.exec(text)?.[1];
     if (name === undefined) return;
     if (world.chance(50)) this.suffer(world.host(name), 'stops etcd');

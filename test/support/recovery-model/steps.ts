@@ -4,6 +4,7 @@ import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
+import { possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
 import { othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
@@ -164,6 +165,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     return claim;
   };
   for (;;) {
+    addLateMembers(journal, run);
     host.claim = publish({});
     let reachedStore = run.hasStore && host.reachesStore;
     yield;
@@ -189,6 +191,13 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     const names = gate.members.map(({ name }) => name);
     yield* waitForOthers(journal, names, run);
   }
+}
+
+function addLateMembers({ rebuild, earlier }: ModelRebuild, { world, host }: Run): void {
+  const found = possibleJoinersOf(rebuild.clusters, earlier)
+    .filter(({ name }) => responds(host, world.host(name)))
+    .map((member) => ({ clusterId: world.host(member.name).data!.clusterId, member }));
+  rebuild.clusters = withLateMembers(rebuild.clusters, found);
 }
 
 /** Judges a start by what the model knows, without the product's rules. */
@@ -270,7 +279,9 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
   const there = journal.mode === 'join' ? world.host(hostOf(journal.joining.endpoint)) : undefined;
   const known = { ...recorded, successions: [...recorded.successions, ...withdrawnOn(host)] };
   const cluster = describe(world, host, journal.old.clusterId, journal.old.members);
-  const observed = observe(world, host, [cluster], known, there === undefined ? [] : [there.name]);
+  const left = host.aside.findLast(({ clusterId }) => clusterId === journal.successor)?.members ?? [];
+  const asked = there === undefined ? [] : [there, ...left].map(({ name }) => name);
+  const observed = observe(world, host, [cluster], known, asked);
   const joinedPeer =
     there !== undefined && reaches(host, there) && (isPublic(there) || there.isPrivate) ? there.data!.clusterId : undefined;
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer });

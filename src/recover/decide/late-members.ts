@@ -1,0 +1,31 @@
+/** A recovered cluster grows while its hosts join, also after the next recovery has listed its members. */
+import { type Succession, successionsAround } from '../../format/succession.ts';
+import { othersOf } from './members.ts';
+import type { OldCluster, OldMember } from './types.ts';
+
+export interface LateMember {
+  /** The cluster that responds at its address. */
+  readonly clusterId: string;
+  readonly member: OldMember;
+}
+
+/** Returns the members of earlier clusters that these clusters do not list. Each of them can run `recover --join`. */
+export function possibleJoinersOf(clusters: readonly OldCluster[], records: readonly Succession[]): OldMember[] {
+  const listedUrls = clusters.flatMap(({ members }) => members).flatMap(({ peerUrls }) => peerUrls);
+  const unlisted = clusters
+    .flatMap(({ clusterId }) => (clusterId === undefined ? [] : successionsAround(records, clusterId)))
+    .flatMap(({ members }) => members)
+    .filter(({ peerUrls }) => !peerUrls.some((url) => listedUrls.includes(url)))
+    .map(({ id, name, peerUrls, clientUrls }): OldMember => ({ id, name, peerUrls, clientUrls, learner: false, state: 'unknown' }));
+  return othersOf([{ clusterId: undefined, members: unlisted }]);
+}
+
+/** Adds each member to its cluster, so that it has to stop too. A cluster that was declared lost keeps its empty list. */
+export function withLateMembers(clusters: readonly OldCluster[], found: readonly LateMember[]): OldCluster[] {
+  return clusters.map((cluster) => {
+    const { clusterId, members } = cluster;
+    if (members.length === 0) return cluster;
+    const late = found.filter((each) => each.clusterId === clusterId && members.every(({ id }) => id !== each.member.id));
+    return { clusterId, members: [...members, ...late.map(({ member }): OldMember => ({ ...member, state: 'responds' }))] };
+  });
+}
