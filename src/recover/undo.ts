@@ -21,6 +21,7 @@ import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
 import { recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
+import { recoveriesLeadingTo } from './decide/undo.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
@@ -219,7 +220,10 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
   const [cluster] = await Promise.all([probe.describe(member.identity?.clusterId, listed), probe.probeMembers(joined)]);
   const there = cluster.members.find(({ state, clientUrls }) => state === 'listens' && clientUrls.includes(endpoint ?? ''));
   const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));
-  const observed = await probe.observe([cluster], [], { ...recorded, successions: [...recorded.successions, ...withdrawnOf(journal)] });
+  // The stores may have missed the recovery that built the old cluster, which relates it to its rivals.
+  const origins = recoveriesLeadingTo(cluster.clusterId, journal.earlier);
+  const successions = [...recorded.successions, ...origins, ...withdrawnOf(journal)];
+  const observed = await probe.observe([cluster], [], { ...recorded, successions });
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, isForced });
   if (refusal !== undefined) throw refusal;

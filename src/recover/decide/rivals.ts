@@ -1,4 +1,5 @@
 /** Finds the clusters that have taken the place of the old one, or are about to. Another would be a second writable cluster. */
+import { majority } from '../../etcd/cluster/voters.ts';
 import { type Succession, successionsAround, supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
@@ -40,6 +41,7 @@ interface Family {
  * 3. Another recovery is about to start it, and has claimed a cluster of the family, or runs on the host of an old member.
  * 4. It runs at the address of an old member, and its records cannot be read.
  * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
+ * 6. It belongs to the family, and most of its voters respond.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
  * again during the steps, because a rival may appear after the confirmation.
@@ -138,11 +140,21 @@ function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean
  */
 function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family): Rival[] {
   return running
-    .filter(({ clusterId, endpoint }) => !family.ownIds.includes(clusterId) && isOldAddress(endpoint, clusters))
+    .filter(({ clusterId, endpoint }) => !family.ownIds.includes(clusterId))
+    .filter(({ clusterId, endpoint }) => isOldAddress(endpoint, clusters) || hasMajorityAgain(clusterId, running, family))
     .flatMap(({ clusterId, endpoint, isIdentified }): Rival[] => {
       const kind = isIdentified ? relationOf(clusterId, family) : 'unidentified';
       return kind === undefined ? [] : [{ clusterId, kind, host: hostOf(endpoint), time: undefined, isLive: true }];
     });
+}
+
+/** The hosts of an earlier cluster are no old members if they have never joined the later one. */
+function hasMajorityAgain(clusterId: string, running: Observation['running'], { ids, records }: Family): boolean {
+  const record = records.findLast(({ predecessor, members }) => predecessor === clusterId && members.length > 0);
+  if (record === undefined || !ids.has(clusterId)) return false;
+  const endpoints = running.filter((each) => each.clusterId === clusterId).map(({ endpoint }) => endpoint);
+  const serving = record.members.filter(({ voter, clientUrls }) => voter && clientUrls.some((url) => endpoints.includes(url)));
+  return serving.length >= majority(record.voters);
 }
 
 /** @returns undefined for an unrelated cluster, such as that of a reinstalled host */

@@ -256,6 +256,44 @@ test('--lost also covers a rival that only another lost rival leads to', () => {
   expect(script.writable()).toEqual(['n3']);
 });
 
+test('a host without data does not recover a lost cluster beside its predecessor, whose hosts have never joined it', () => {
+  const script = new Script(5);
+  const waiting = ['n2', 'n3', 'n4'];
+  script.suffer('n5', 'loses its disk');
+  script.recover('n1', OWN_DATA);
+  for (const name of waiting) script.recover(name, '--join n1');
+  for (const name of waiting) script.suffer(name, 'kills recover');
+  script.proceed('n1');
+  script.suffer('n1', 'is lost');
+  for (const name of waiting) script.recover(name, `--undo --lost n1,${script.clusterOn('n1')}`);
+  expect(script.recover('n5', '--lost n1')).toContain('accept-cluster --cluster-id c0');
+  expect(script.writable()).toEqual(['n2,n3,n4']);
+});
+
+describe('an undo that returns to a recovered cluster which the store has missed', () => {
+  function undoBesideRival({ wasStopped }: { readonly wasStopped: boolean }): Script {
+    const script = new Script(2);
+    script.suffer('n2', 'stops etcd');
+    script.suffer('n1', 'toggles the store');
+    recoverOnN1(script, []);
+    if (wasStopped) script.suffer('n1', 'stops etcd');
+    recoverOnN1(script, []);
+    script.recover('n1', '--undo', ({ isHeld }) => isHeld);
+    script.suffer('n1', 'kills recover', 'toggles the store');
+    script.recover('n2', OWN_DATA);
+    script.recover('n1', '--undo');
+    return script;
+  }
+
+  test('finds its rival through the records in the journal', () => {
+    expect(undoBesideRival({ wasStopped: false }).writable()).toEqual(['n2']);
+  });
+
+  test('meets a limit if no member has shown those records', () => {
+    expect([...undoBesideRival({ wasStopped: true }).world.limits]).toEqual(['unconnected hosts']);
+  });
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);

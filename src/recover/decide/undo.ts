@@ -87,9 +87,16 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
 
 /** Returns the clusters that this recovery and the earlier ones have replaced. An operator may have chosen any of them since. */
 function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): Set<string | undefined> {
-  const ids = new Set(rebuild.clusters.map(({ clusterId }) => clusterId));
+  const ids = rebuild.clusters.map(({ clusterId }) => clusterId);
+  const earlier = ids.flatMap((id) => recoveriesLeadingTo(id, records));
+  return new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)]);
+}
+
+/** Returns the records of the recoveries that have built this cluster and its predecessors. */
+export function recoveriesLeadingTo(clusterId: string | undefined, records: readonly Succession[]): Succession[] {
+  const ids = new Set([clusterId]);
   for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
-  return ids;
+  return records.filter(({ successor }) => ids.has(successor));
 }
 
 /** A host that joined is removed first, so the others need the majority of a smaller cluster. */

@@ -1,7 +1,7 @@
 /** What each step does to a modelled host. At each `yield`, other hosts act, and this one can crash. */
 import { WardenError } from '../../../src/errors.ts';
 import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
-import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
+import { mergeSuccessions, type Succession, successionsAround } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
 import { possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
@@ -9,6 +9,7 @@ import { othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
+import { recoveriesLeadingTo } from '../../../src/recover/decide/undo.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { onDisks, showAccount } from './screens.ts';
@@ -277,7 +278,8 @@ export function* addAndPromote({ world, host }: Pick<Run, 'world' | 'host'>, oth
 function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): void {
   if (journal.old === undefined) return void (host.isHeld = false);
   const there = journal.mode === 'join' ? world.host(hostOf(journal.joining.endpoint)) : undefined;
-  const known = { ...recorded, successions: [...recorded.successions, ...withdrawnOn(host)] };
+  const origins = recoveriesLeadingTo(journal.old.clusterId, journal.earlier);
+  const known = { ...recorded, successions: [...recorded.successions, ...origins, ...withdrawnOn(host)] };
   const cluster = describe(world, host, journal.old.clusterId, journal.old.members);
   const left = host.aside.findLast(({ clusterId }) => clusterId === journal.successor)?.members ?? [];
   const asked = there === undefined ? [] : [there, ...left].map(({ name }) => name);
@@ -286,9 +288,13 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
     there !== undefined && reaches(host, there) && (isPublic(there) || there.isPrivate) ? there.data!.clusterId : undefined;
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer });
   if (refusal !== undefined) throw refusal;
+  // A stored claim shows a rival only if records relate it to the old cluster.
+  const related = successionsAround([...observed.successions, ...journal.earlier], journal.old.clusterId);
+  const family = [journal.old.clusterId, ...related.flatMap(({ predecessor, successor }) => [predecessor, successor])];
+  const claims = recorded.claims.filter(({ predecessors }) => world.isManual || predecessors.some((id) => family.includes(id)));
   for (const [id, other] of world.successors) {
     const isKnown = observed.running.some(({ clusterId }) => clusterId === id) || journal.successor === id || other.host === there;
-    if (other.isEnded || isKnown || recorded.claims.some(({ successor }) => successor === id)) continue;
+    if (other.isEnded || isKnown || claims.some(({ successor }) => successor === id)) continue;
     world.note(`nothing connects ${host.name} with ${id}`);
     world.endGuarantee('unconnected hosts');
   }
