@@ -140,7 +140,7 @@ function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean
  */
 function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family): Rival[] {
   return running
-    .filter(({ clusterId, endpoint }) => !family.ownIds.includes(clusterId))
+    .filter(({ clusterId }) => !family.ownIds.includes(clusterId))
     .filter(({ clusterId, endpoint }) => isOldAddress(endpoint, clusters) || hasMajorityAgain(clusterId, running, family))
     .flatMap(({ clusterId, endpoint, isIdentified }): Rival[] => {
       const kind = isIdentified ? relationOf(clusterId, family) : 'unidentified';
