@@ -1,5 +1,5 @@
 /** Decides, from a new observation, whether a step may stop or start a member. A confirmation can be hours old by then. */
-import { supersededBy } from '../../format/succession.ts';
+import { type Succession, supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf } from './members.ts';
@@ -101,8 +101,19 @@ function couldRegainQuorum(observed: Observation, lost: readonly string[]): bool
   const recoveries = observed.successions.filter(({ predecessor }) => predecessor === clusterId);
   const declared = [...lost, ...recoveries.flatMap((each) => each.lost)];
   const staysOff = (member: OldMember): boolean => isUnreachable(member) && isDeclared(member, declared);
-  const voters = members.filter((member) => !member.learner && member.state !== 'replaced' && !staysOff(member));
-  return voters.length >= majorityOf(members);
+  const canVote = (member: OldMember): boolean => !member.learner && member.state !== 'replaced' && !staysOff(member);
+  // This member may have stopped before the last change of the list, which the recovery has recorded.
+  const recorded = recoveries.map((each) => recordedMembersOf(each, observed)).filter((list) => list.some(({ state }) => state === 'self'));
+  return [members, ...recorded].some((list) => list.filter(canVote).length >= majorityOf(list));
+}
+
+function recordedMembersOf({ predecessor, members }: Succession, observed: Observation): OldMember[] {
+  const taken = observed.running.filter(({ clusterId }) => clusterId !== predecessor).map(({ endpoint }) => endpoint);
+  return members.map(({ id, name, peerUrls, clientUrls, voter }): OldMember => {
+    const probed = ownClusterOf(observed).members.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+    const isReplaced = clientUrls.some((url) => taken.includes(url));
+    return { id, name, peerUrls, clientUrls, learner: !voter, state: probed?.state ?? (isReplaced ? 'replaced' : 'unknown') };
+  });
 }
 
 function secondQuorumRefusal(hint: string): Refusal {

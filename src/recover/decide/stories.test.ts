@@ -294,6 +294,23 @@ describe('an undo that returns to a recovered cluster which the store has missed
   });
 });
 
+test.each([
+  ['a removal', 4],
+  ['an addition', 2],
+])('the undo of a member that has missed %s counts the votes of the recorded list', (_, listed) => {
+  const script = new Script(4);
+  const { world } = script;
+  world.commit(world.hosts, { members: world.initial.slice(0, 3) });
+  script.suffer('n4', 'loses its disk');
+  recoverOnN1(script, ['n2', 'n3']);
+  script.recover('n4');
+  world.host('n2').journal!.old!.members = world.initial.slice(0, listed);
+  world.host('n2').journal!.old!.index--;
+  script.recover('n3', '--undo');
+  expect(script.recover('n2', '--undo')).toContain('stays stopped');
+  expect(script.writable()).toEqual(['n1,n4']);
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);
