@@ -7,6 +7,7 @@ import { takeFingerprints } from '../../catalog/history/fingerprints.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
+import { hex } from '../../etcd/ids.ts';
 import { supersededBy } from '../../format/succession.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
@@ -114,7 +115,8 @@ export const TASKS = {
     const differs = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
     const isSuperseded = supersededBy(storedSuccessions(context), disk.clusterId ?? '') !== undefined;
     const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
-    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], objection }, moved, before };
+    const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
+    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection }, moved, before };
   },
 
   /** Whether the API server keeps this StatefulSet in the etcd that it runs. */

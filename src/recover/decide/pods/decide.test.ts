@@ -104,6 +104,28 @@ describe('a run whose pods have elected no leader yet', () => {
   });
 });
 
+describe('volumes of the new cluster that --force-new-cluster has parted', () => {
+  function listing(ordinal: number, memberIds: readonly string[]): PodFacts {
+    const found = built(ordinal, { memberId: `a${ordinal}`, revision: '805' });
+    return found.volume.kind === 'data' ? { ...found, volume: { ...found.volume, memberIds } } : found;
+  }
+  const ALL = ['a0', 'a1', 'a2'];
+  const parted = [listing(0, ['a0', 'f2']), listing(1, ALL), pod(2, EMPTY)];
+
+  test('are no majority that a resume could wait for', () => {
+    expect(recover(STARTED, parted)).toMatchObject(AFRESH);
+    expect(recover(STARTED, parted.with(2, listing(2, ALL)))).toMatchObject({ action: 'resume' });
+  });
+
+  test('are each named by an undo', () => {
+    for (const claim of ['data-etcd-0', 'data-etcd-1']) expect(lostIn(undo(FINISHED, parted))).toContain(claim);
+  });
+
+  test('do not include one whose database has no list of its own yet', () => {
+    for (const ids of [[], ['e0', 'e1']]) expect(recover(STARTED, parted.with(0, listing(0, ids)))).toMatchObject({ action: 'resume' });
+  });
+});
+
 describe('a new run', () => {
   test('asks the next volume after one that is damaged, whose history then does not compete', () => {
     const pods = [withData(0, { index: '990', revision: '890' }), withData(1)];

@@ -3,7 +3,7 @@ import { accountOf, unreadable } from '../../../restore/loss/account/account.ts'
 import type { Evidence, GivenUp, History, LossAccount, OtherHistory } from '../../../restore/loss/account/types.ts';
 import { contentOf, hasOldDataAside, podsWith } from './progress.ts';
 import type { Histories, PastPodRun, PodFacts, RebuildVerdict, Written } from './types.ts';
-import { diskOf, isNewerLog, mayContain, newestFirst } from './volumes.ts';
+import { diskOf, haveParted, isNewerLog, mayContain, newestFirst } from './volumes.ts';
 
 const UNCOMPARED: Evidence = { kind: 'none', reason: 'its records were not compared with the kept data' };
 const CURRENT_DATA: History = { kind: 'disk', name: 'the data of the pods', revision: undefined };
@@ -69,7 +69,7 @@ export function isOnReadableDisk({ kind, until }: GivenUp): boolean {
   return kind === 'disk' && until !== null;
 }
 
-/** The members of the new cluster have the same writes, so this one stands for all. */
+/** The members of the new cluster have the same writes, so this one stands for all that have not parted from it. */
 export function newestBuiltOf(run: PastPodRun, pods: readonly PodFacts[]): PodFacts | undefined {
   return newestFirst(podsWith('new', pods, run))[0];
 }
@@ -83,7 +83,8 @@ export function undoLossOf(run: PastPodRun, pods: readonly PodFacts[], stored: r
   const onlyStored = stored.filter(({ revision }) => revision === undefined || BigInt(revision) > reached);
   const unread = podsWith('none', pods, run).filter(({ name, isRunning }) => name in run.oldData || isRunning);
   const source = returnsSource(run, pods) ? [] : [sourceOf(run)];
-  const others = [...built, ...onlyStored, ...unread.map(uncomparedOf), ...source];
+  const parted = podsWith('new', pods, run).filter((pod) => newest !== undefined && haveParted(pod, newest));
+  const others = [...built, ...onlyStored, ...[...parted, ...unread].map(uncomparedOf), ...source];
   const omissions = written.kind === 'counted' ? written.omissions : [];
   return withEarlier(accountOf(OLD_DATA, others, omissions), run.undoLoss);
 }

@@ -6,7 +6,7 @@ import { STOP_STEPS } from './order.ts';
 import { contentOf, findOvertaking, hasChangedSettings, podsWith } from './progress.ts';
 import { settleRivals } from './rivals.ts';
 import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan } from './types.ts';
-import { findTwoHistories, hasStartableData, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
+import { findTwoHistories, hasStartableData, haveParted, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
 import type { RecoveryStepName } from '../step-names.ts';
 
 type Outcome = SetGather | Refusal | SetPlan;
@@ -38,8 +38,9 @@ function decideLastSteps(facts: SetFacts, run: PastPodRun, pods: readonly PodFac
   if (command.named !== '' && command.named !== run.rebuild.named) return undefined;
   const built = podsWith('new', pods, run).filter(hasStartableData);
   const working = run.done.includes(RECORD_STEP) ? built.filter(({ isRunning }) => isRunning) : built;
+  const groups = working.map((pod) => working.filter((other) => !haveParted(pod, other)));
   // The new cluster has had a disaster of its own.
-  if (!isMajority(working, pods)) return undefined;
+  if (!groups.some((group) => isMajority(group, pods))) return undefined;
   return decideResume(facts, run, [], set.replicas === 0 ? ['start-etcd'] : []);
 }
 

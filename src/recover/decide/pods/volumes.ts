@@ -29,6 +29,20 @@ export function isMajority(some: readonly PodFacts[], all: readonly PodFacts[]):
   return some.length * 2 > all.length;
 }
 
+/** `--force-new-cluster` keeps the cluster ID. Only the member lists show that two volumes have parted. */
+export function haveParted(one: PodFacts, other: PodFacts): boolean {
+  return omits(one, other) || omits(other, one);
+}
+
+function omits({ volume }: PodFacts, other: PodFacts): boolean {
+  const otherId = diskOf(other)?.memberId;
+  if (volume.kind !== 'data' || otherId === undefined) return false;
+  const { disk, memberIds = [] } = volume;
+  // A database on which etcd has not run yet may lack its list.
+  const listsItself = memberIds.some((id) => id === disk.memberId);
+  return listsItself && !memberIds.includes(otherId);
+}
+
 /** A member that started on an empty volume can be in a later term, but has no revision. */
 export function hasWrites({ revision, waiting = 0 }: DataSource): boolean {
   return BigInt(revision ?? 0) > 1n || waiting > 0;

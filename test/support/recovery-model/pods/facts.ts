@@ -15,17 +15,28 @@ export function readPods(world: SetWorld): PodFacts[] {
   return world.pods.map((pod) => {
     const { name, claim, aside, isNodeUp } = pod;
     const moved = isNodeUp ? [...aside.keys()] : [];
-    return { name, claim, podName: name, node: undefined, peerUrls: [], isRunning: world.isRunning(pod), volume: volumeOf(pod), moved };
+    return {
+      name,
+      claim,
+      podName: name,
+      node: undefined,
+      peerUrls: [],
+      isRunning: world.isRunning(pod),
+      volume: volumeOf(pod, world),
+      moved,
+    };
   });
 }
 
-function volumeOf({ name, isNodeUp, hasVolume, data }: Pod): Volume {
+function volumeOf({ name, isNodeUp, hasVolume, data }: Pod, { pods }: SetWorld): Volume {
   if (!hasVolume) return { kind: 'absent' };
   if (!isNodeUp) return { kind: 'unknown', reason: 'its node is not ready' };
   if (data === undefined) return { kind: 'empty' };
   const end = { clusterId: data.clusterId, term: '2', index: String(data.index), revision: revisionOf(data) };
-  const disk = { kind: 'disk', name, place: '/data', time: undefined, doubts: [], ...end } as const;
-  return { kind: 'data', disk, fingerprints: [], objection: undefined };
+  // Members that join after `--force-new-cluster` get new IDs.
+  const idOf = (member: string): string => `${member} ${data.history}`;
+  const disk = { kind: 'disk', name, memberId: idOf(name), place: '/data', time: undefined, doubts: [], ...end } as const;
+  return { kind: 'data', disk, fingerprints: [], memberIds: pods.map((pod) => idOf(pod.name)), objection: undefined };
 }
 
 export function readSurroundings({ rivals }: SetWorld, { rebuild }: ModelRun): Surroundings {
