@@ -121,7 +121,13 @@ export function targetOf(
 
   const related = successionsAround(merged, predecessor);
   const inForce = related.filter((each) => each.predecessor === predecessor && each.withdrawn !== true);
-  if (supersededBy(related, predecessor) !== clusterId) return findDispute(inForce) ?? unrelated;
+  if (supersededBy(related, predecessor) !== clusterId) {
+    const dispute = findDispute(inForce);
+    if (dispute !== undefined) return dispute;
+    // The recovery may not have known how this member's cluster leads to one that it supersedes, for example by an undo.
+    const ofOthers = known.filter(({ successor }) => successor !== clusterId);
+    if (supersededBy(mergeSuccessions([...merged, ...ofOthers]), predecessor) !== clusterId) return unrelated;
+  }
   const later = findLaterRecovery(mergeSuccessions([...merged, ...known]), clusterId);
   return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin };
 }

@@ -311,6 +311,20 @@ test.each([
   expect(script.writable()).toEqual(['n1,n4']);
 });
 
+test('a member of an undone recovery joins a later one that has not heard of it', () => {
+  const script = new Script(3);
+  script.suffer('n3', 'stops etcd', 'toggles the store');
+  recoverOnN1(script, ['n2']);
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1', '--undo');
+  script.recover('n3', OWN_DATA);
+  script.recover('n1', '--join n3');
+  script.proceed('n3');
+  expect(script.recover('n2')).toContain('--join n3');
+  script.recover('n2', '--join n3');
+  expect(script.writable()).toEqual(['n2,n3']);
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);
