@@ -250,7 +250,9 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
   }
 
   const server = createServer((request, response) => {
-    handle(request, response).catch(() => reset(request.socket));
+    // A failed pipeline detaches the socket from its request, as when the server rejects a body without reading it.
+    const { socket } = request;
+    handle(request, response).catch(() => reset(socket));
   });
   server.keepAliveTimeout = 60_000;
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
