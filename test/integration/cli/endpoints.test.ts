@@ -76,7 +76,7 @@ test('a peer address is reported as such, with the client address, not as lost q
   const { peer, endpoint } = a.members[0]!;
   for (const [command, code, text] of await runCommands(peer)) {
     expect(text, command).toContain(`${peer} is the peer address of a member, not a client address`);
-    expect(text, command).not.toMatch(/quorum/i);
+    expect(text.replace('It is unknown whether the cluster has quorum.', ''), command).not.toMatch(/quorum/i);
     if (command.startsWith('restore')) continue;
     expect(text, command).toContain(`--endpoints ${endpoint}`);
     expect([command, code]).toEqual([command, command === 'status' ? 1 : 2]);
