@@ -106,3 +106,51 @@ test('nothing is cut by a standby, without maintenance, or while members disagre
     expect(jobs.started).toEqual([]);
   }
 });
+
+/** Each probe has the bytes in use of the members, or undefined for one that does not respond. */
+test.each([
+  {
+    story: 'a member that holds its pages misses a probe',
+    probes: [
+      [69, 84],
+      [69, undefined],
+      [69, 84],
+    ],
+    bytesPerSecond: 0,
+  },
+  {
+    story: 'it returns while the other misses one',
+    probes: [
+      [69, undefined],
+      [undefined, 84],
+    ],
+    bytesPerSecond: 0,
+  },
+  {
+    story: 'one member overtakes another during a burst',
+    probes: [
+      [64, 63],
+      [84, 85],
+    ],
+    bytesPerSecond: 2,
+  },
+])('only writes count as growth if $story', async ({ probes, bytesPerSecond }) => {
+  const { context, clock, jobs } = fakeContext(NOW_MS);
+  const schedule = new CutSchedule(clusterConfig({ maintenance: maintenanceConfig({ enabled: true }) }), {
+    ...context,
+    probe: async () => {},
+    membersDisagree: () => false,
+    notices: new NoticeLog(context),
+  });
+  for (const [probe, sizes] of probes.entries()) {
+    const members = sizes.flatMap((dbSizeInUse, index) => {
+      const status = { memberId: BigInt(index), endpoint: `m${index}`, dbSize: 86 + index, dbSizeInUse, revision: BigInt(probe) };
+      return dbSizeInUse === undefined ? [] : [{ status, quota: { bytes: 100, source: 'status' } }];
+    });
+    await clock.advance(10_000);
+    schedule.onObservation({ view: { clusterId: 1n }, members, alarms: [] } as unknown as Observation);
+  }
+  schedule.tick(clock.now());
+  await settle();
+  expect(jobs.started[0]?.job).toMatchObject({ request: { growth: { bytesPerSecond, unusableBytes: 0 } } });
+});

@@ -4,6 +4,7 @@
  */
 import type { ClusterConfig } from '../../../config/types.ts';
 import { asError, WardenError } from '../../../errors.ts';
+import type { MemberStatus } from '../../../etcd/types.ts';
 import { obstaclesOf } from '../../../maintenance/obstacles.ts';
 import { FASTEST_FILL_MS, GrowthTracker } from '../../../maintenance/planner/quota/growth.ts';
 import { fullestOf } from '../../../maintenance/planner/quota/pressure.ts';
@@ -38,6 +39,9 @@ export class CutSchedule {
   readonly #sizeProbe: SizeProbe | undefined;
   /** The fullest member. Undefined if there is nothing to watch. */
   #watched: MemberWithQuota | undefined;
+  /** The status that the tracker has seen last, and all members at the last probe of the cluster. */
+  #tracked: MemberStatus | undefined;
+  #members: Observation['members'] = [];
   #watching: Promise<void> | undefined;
   /** Ends the pause between two size probes early. */
   #pause = new AbortController();
@@ -68,6 +72,7 @@ export class CutSchedule {
       this.#sizeProbedMs = -Infinity;
     }
     this.#clusterId = view.clusterId;
+    this.#members = members;
     if (this.#watched === undefined) return;
     // This size is seconds old if the probe has waited for a member that is down.
     const hasNewerSize = clock.monotonicMs() - this.#sizeProbedMs < FASTEST_FILL_MS;
@@ -151,8 +156,21 @@ export class CutSchedule {
     const { clock, wake } = this.#context;
     const usage = fullestOf([{ ...status, quota }]);
     if (usage === undefined) return;
+    this.#followMember(status);
     this.#tracker.observe({ ...usage, revision: status.revision, fileBytes: status.dbSize }, clock.monotonicMs());
     if (this.#tracker.isRoundDue) wake();
+  }
+
+  /** Two members are compared at the last probe of the cluster, so that the writes since the last size still count. */
+  #followMember(next: MemberStatus): void {
+    const previous = this.#tracked;
+    this.#tracked = next;
+    if (previous === undefined || previous.memberId === next.memberId) return;
+    const probedStatusOf = ({ memberId }: MemberStatus) => this.#members.find(({ status }) => status.memberId === memberId)?.status;
+    const [from, to] = [probedStatusOf(previous), probedStatusOf(next)];
+    if (from !== undefined && to !== undefined) this.#tracker.switchMember(from, to);
+    // A load balancer may choose another member for each call, which would then hide all growth.
+    else if (previous.endpoint !== next.endpoint) this.#tracker.switchMember(previous, next);
   }
 
   async #runRound(): Promise<void> {

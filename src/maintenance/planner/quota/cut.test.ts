@@ -210,3 +210,19 @@ test('at the same growth, large values are cut earlier, because each commit copi
   };
   expect([isDueAfter(3_000n), isDueAfter(3n)]).toEqual([false, true]);
 });
+
+test('the pages that a backup holds on one member cost no history, as a burst of that size would', () => {
+  function nextAfterJump(cause: 'burst' | 'other-member'): string | undefined {
+    const tracker = new GrowthTracker();
+    const probe = (mib: number, revision: bigint, atMs: number): void =>
+      tracker.observe({ inUseBytes: mib * MIB, fileBytes: 840 * MIB, quotaBytes: 1000 * MIB, revision }, atMs);
+    const sizesOf = (mib: number) => ({ dbSize: 840 * MIB, dbSizeInUse: mib * MIB });
+    probe(690, 998n, 0);
+    if (cause === 'other-member') tracker.switchMember(sizesOf(690), sizesOf(840));
+    probe(840, 1000n, 2_000);
+    const facts = { growth: tracker.growth, live: { ...live(405), keys: 850_000 } };
+    return next(using(690, facts, (number) => (number === 1 ? { ...STREAMING, ...sizesOf(840) } : {})));
+  }
+  expect(nextAfterJump('burst')).toBe('compact 999');
+  expect(nextAfterJump('other-member')).toBeUndefined();
+});

@@ -1,5 +1,5 @@
 /** Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer. */
-import type { ClusterState, Growth } from '../types.ts';
+import type { ClusterState, Growth, MemberState } from '../types.ts';
 import { fullestOf, hasGrownNotably, isUnderPressure, type Usage } from './pressure.ts';
 import { WriteMeter, type Span, type UsageSample } from './write-meter.ts';
 
@@ -33,6 +33,8 @@ const TIMER_MARGIN = 1.25;
 const MAX_EXTRAPOLATION = 4;
 const RECENT_RUNS = 6;
 
+type Sizes = Pick<MemberState, 'dbSize' | 'dbSizeInUse'>;
+
 /** Follows the probes of a daemon, and decides when it probes and plans again. All times are monotonic. */
 export class GrowthTracker {
   readonly #writes = new WriteMeter();
@@ -53,6 +55,16 @@ export class GrowthTracker {
     this.#updateBaseBytes(now, before);
     // This phase comes last, because the pressure depends on the new rate and on the unusable bytes.
     this.#updatePlannedBytes(now);
+  }
+
+  /**
+   * Call this before the probes move to another member, so that the difference between the two does not count as growth.
+   * A member that sends a snapshot still has all the bytes that a cut has freed on the others.
+   */
+  switchMember(from: Sizes, to: Sizes): void {
+    if (this.#last === undefined) return;
+    this.#writes.shift(to.dbSizeInUse - from.dbSizeInUse);
+    this.#last = { ...this.#last, fileBytes: this.#last.fileBytes + to.dbSize - from.dbSize };
   }
 
   /** The file grows only if none of its free pages fit. They then count as unusable, until writes or a defragmentation remove them. */

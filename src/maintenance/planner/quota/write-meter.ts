@@ -44,6 +44,11 @@ export class WriteMeter {
     this.#wasCut = true;
   }
 
+  /** Call this if the next probe is of another member, which has this many more bytes in use. */
+  shift(bytes: number): void {
+    this.#peakBytes += bytes;
+  }
+
   observe(now: UsageSample, before: UsageSample | undefined): Span {
     const { inUseBytes, quotaBytes, revision } = now;
     const hasShrunk = this.#peakBytes - inUseBytes > RESOLUTION_SHARE * quotaBytes;
