@@ -12,6 +12,7 @@ const BUNDLES_DIRECTORY = join(ROOT, '.tmp/program');
 const BUILD_INPUTS = ['src', 'bin', 'package.json', 'package-lock.json', 'tools/package/bundle.ts', 'tools/package/bundle-files.ts'];
 /** This is longer than any test run, so that one run cannot delete the bundle of another. */
 const BUNDLE_RETENTION_MS = 24 * 3_600_000;
+const MARK_INTERVAL_MS = 6 * 3_600_000;
 
 /**
  * Builds the bundle, unless one exists for exactly this source.
@@ -20,10 +21,16 @@ const BUNDLE_RETENTION_MS = 24 * 3_600_000;
 export async function ensureBundleFiles(): Promise<string> {
   const directory = join(BUNDLES_DIRECTORY, sourceHash());
   if (!existsSync(directory)) await publish(directory);
-  const now = new Date();
-  utimesSync(directory, now, now);
+  markAsUsed(directory);
   removeOld();
   return join(directory, 'bin/etcd-warden');
+}
+
+/** Rarely changes the time, because `tar` fails if a directory changes while another test copies it. */
+function markAsUsed(directory: string): void {
+  const now = new Date();
+  const ageMs = now.getTime() - statSync(directory).mtimeMs;
+  if (ageMs > MARK_INTERVAL_MS) utimesSync(directory, now, now);
 }
 
 /** Several runs may do this concurrently. Each writes its own directory, and the first rename wins. */
