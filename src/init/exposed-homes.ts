@@ -23,7 +23,7 @@ export async function findExposedHomes(mounts: HostFileMounts, dropIns = dropInP
     if (needed.includes(directory)) continue;
     const isPersonal = mounts.has(directory) || (await isWholeHome(directory));
     if (!isPersonal) continue;
-    // What lies in another bound directory, such as /root/.kube, is left to the line of that directory.
+    // What lies in another bound directory, such as ~/.kube, is left to the line of that directory.
     const served = [...mounts].filter(([each]) => each === directory || (isWithin(each, directory) && !bound.has(each)));
     const replacements = served.flatMap(([, paths]) => paths).filter((path) => !bound.has(path));
     const warning = `the drop-in init.conf lets the service read all of ${directory}, which backup.files does not need`;
