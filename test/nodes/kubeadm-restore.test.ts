@@ -33,13 +33,22 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
   const run = (node: KubeNode, { commands }: Step): Promise<string> => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 });
   const stepsOf = (json: string): readonly Step[] => (JSON.parse(json) as { steps: readonly Step[] }).steps;
 
-  /** Prints the plan on the first node, runs each step where it says, and waits for the cluster. */
-  async function followPlan(newest?: 'member'): Promise<void> {
+  /**
+   * Prints the plan on the first node, runs each step where it says, and waits for the cluster.
+   * @returns the output of each node's restore
+   */
+  async function followPlan(newest?: 'member'): Promise<Map<KubeNode, string>> {
     const [first] = cluster.nodes;
     const plan = await first.sh(`etcd-warden restore --latest --plan --json --from '${address}'`, { env });
     expect((JSON.parse(plan) as { newest?: { sources: { kind: string }[] } }).newest?.sources[0]?.kind).toBe(newest);
-    for (const step of stepsOf(plan)) await Promise.all(hostsOf(step).map((node) => run(node, step)));
+    const screens = new Map<KubeNode, string>();
+    for (const step of stepsOf(plan)) {
+      const hosts = hostsOf(step);
+      const outputs = await Promise.all(hosts.map((node) => run(node, step)));
+      if (step.name === 'restore') screens.set(hosts[0]!, outputs[0]!);
+    }
     await cluster.waitUntilHealthy(new Date());
+    return screens;
   }
 
   const configMaps = async (): Promise<string[]> =>
@@ -78,6 +87,21 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
       );
     await cluster.waitUntilHealthy(new Date());
     expect(await configMaps()).toEqual(['kube-root-ca.crt', 'saved']);
+  });
+
+  test('the rollback that each node prints brings the newer data back, also if each line is typed twice', async () => {
+    await cluster.paste('kubectl create configmap newer');
+    const rollbacks = [...(await followPlan())].map(([node, screen]) => {
+      const lines = screen.slice(screen.indexOf('to roll back')).match(/(?<=^ {5})\S.*/gm)!;
+      return { node, lines };
+    });
+    expect(await configMaps()).not.toContain('newer');
+    // The lines stop, swap and start.
+    for (const index of [0, 0, 1, 1, 2, 2])
+      await Promise.all(rollbacks.map(({ node, lines }) => node.sh(lines[index]!, { timeoutMs: 480_000 })));
+    await cluster.waitUntilHealthy(new Date());
+    expect(await configMaps()).toEqual(['kube-root-ca.crt', 'newer', 'saved']);
+    await cluster.paste('kubectl delete configmap newer');
   });
 
   /** A kubelet that starts without an API server stops no pod. With an empty directory instead, the member could rejoin. */

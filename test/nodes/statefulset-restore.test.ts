@@ -13,7 +13,8 @@ interface Manifest {
 }
 
 interface PrintedPlan {
-  readonly steps: readonly { readonly name: string; readonly commands: readonly string[] }[];
+  readonly source: { readonly name: string };
+  readonly steps: readonly { readonly name: string; readonly commands: readonly string[]; readonly notes: readonly string[] }[];
   readonly jobs: readonly { readonly step: string; readonly member: string | null; readonly manifest: Manifest }[];
 }
 
@@ -96,8 +97,13 @@ describe.each(Object.entries(INSTALLATIONS))('the cluster %s', (_, { namespace, 
     // The store credentials are available, as on the workstation of an authorized operator.
     await cluster.workstation.write('/run/secrets/s3-access-key-id', S3.accessKey, '600');
     await cluster.workstation.write('/run/secrets/s3-secret-access-key', S3.secretKey, '600');
-    plan = JSON.parse(await cluster.paste(planCommand, { env: { CREDENTIALS_DIRECTORY: '/run/secrets' } })) as PrintedPlan;
+    plan = await printPlan();
   });
+
+  async function printPlan(source = '--latest'): Promise<PrintedPlan> {
+    const env = { CREDENTIALS_DIRECTORY: '/run/secrets' };
+    return JSON.parse(await cluster.paste(planCommand.replace('--latest', source), { env })) as PrintedPlan;
+  }
 
   /** Writes a hundred keys in one transaction, as soon as the cluster accepts it. */
   async function write(value: string): Promise<void> {
@@ -145,6 +151,21 @@ describe.each(Object.entries(INSTALLATIONS))('the cluster %s', (_, { namespace, 
     }
     await until(async () => (await old()).length === 0, 'the old directory is still there', { timeoutMs: 180_000, everyMs: 1_000 });
     expect(await read()).toBe(saved);
+  });
+
+  test('is restored from the same backup again, and goes back to the data before that, also if the rollback is pasted twice', async () => {
+    await write('later');
+    const original = await read();
+    const { steps } = await printPlan(plan.source.name);
+    for (const { name, commands } of steps) if (name !== 'clean-up') await cluster.paste(commands);
+    expect(await read()).toBe(saved);
+
+    const [swap, start] = steps.find(({ name }) => name === 'roll-back')!.notes.map((note) => note.split('\n').slice(1));
+    expect((await cluster.paste(swap!)).match(/rolled back$/gm)).toHaveLength(3);
+    expect((await cluster.paste(swap!)).match(/is already back/g)).toHaveLength(3);
+    await cluster.paste(start!);
+    await write('later');
+    expect(await read()).toBe(original);
   });
 
   async function loseMajority(): Promise<void> {

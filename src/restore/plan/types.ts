@@ -182,7 +182,7 @@ export interface HostNeeds {
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
-  | ('delete-leader-keys' | 'start-clients' | 'restart-caches' | 'clean-up');
+  | ('delete-leader-keys' | 'start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
 type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')

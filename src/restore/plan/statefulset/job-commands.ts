@@ -11,14 +11,20 @@ const CREATE = 'kubectl replace --force -f -';
 /**
  * @param manifests one manifest for each ordinal
  * @param pattern the same manifest, with {@link ORDINAL} as the ordinal
+ * @param filter builds a command through which the manifest of an ordinal is piped
  * @returns a single command if the manifests differ only by ordinal, otherwise one command for each
  */
-export function createCommands(manifests: ReadonlyMap<string, JsonObject>, pattern: JsonObject | undefined): string[] {
+export function createCommands(
+  manifests: ReadonlyMap<string, JsonObject>,
+  pattern: JsonObject | undefined,
+  filter?: (ordinal: string) => string,
+): string[] {
+  const create = (ordinal: string): string => (filter === undefined ? CREATE : `${filter(ordinal)} | ${CREATE}`);
   const texts = new Map([...manifests].map(([ordinal, manifest]) => [ordinal, shortYamlOf(manifest)]));
   const common = pattern && shortYamlOf(pattern);
   if (common === undefined || [...texts].some(([ordinal, text]) => text !== common.replaceAll(ORDINAL, ordinal)))
-    return [...texts.values()].map((text) => `printf %s ${quoted(text)} | ${CREATE}`);
-  return [`for n in ${[...texts.keys()].join(' ')}; do printf %s ${quoted(common)} | sed "s/${ORDINAL}/$n/g" | ${CREATE}; done`];
+    return [...texts].map(([ordinal, text]) => `printf %s ${quoted(text)} | ${create(ordinal)}`);
+  return [`for n in ${[...texts.keys()].join(' ')}; do printf %s ${quoted(common)} | sed "s/${ORDINAL}/$n/g" | ${create('$n')}; done`];
 }
 
 /** Starts on a new line, so that all lines get the same indentation when pasted and the YAML stays valid. */

@@ -16,6 +16,7 @@ const RETRIES = 2;
 export const REMOVE_SCRIPT =
   'for (const path of fs.globSync(process.argv.slice(1))) { console.log(path); fs.rmSync(path, { recursive: true }) }';
 export const MOVE_ASIDE_SCRIPT = 'const [, path, aside] = process.argv; if (fs.existsSync(path)) fs.renameSync(path, aside)';
+export const ROLLBACK_VARIABLE = 'ROLLBACK';
 
 export interface JobPlan {
   readonly input: PlanInput;
@@ -44,14 +45,32 @@ function readJob({ input, pods, id }: JobPlan): JsonObject {
   });
 }
 
+export function restoreJobName({ id }: JobPlan, ordinal: string): string {
+  return `etcd-restore-${id}-${ordinal}`;
+}
+
 export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
-  const { pods, id } = plan;
+  const { pods } = plan;
   return jobOf(pods, {
-    name: `etcd-restore-${id}-${member.pod.ordinal}`,
+    name: restoreJobName(plan, member.pod.ordinal),
     args: restoreArguments(plan, member),
     member,
     reads: true,
     retries: RETRIES,
+    initContainer: removalLog(pods.set, member.dataDir),
+  });
+}
+
+/** Runs the line in {@link ROLLBACK_VARIABLE}, which the command that creates the Job adds. */
+export function rollbackJob({ pods, id }: JobPlan, member: PodMember): JsonObject {
+  const withoutLine = 'echo nothing changed: no log of a restore Job names old data of this volume';
+  return jobOf(pods, {
+    name: `etcd-rollback-${id}-${member.pod.ordinal}`,
+    command: ['/bin/sh', '-c', `eval "\${${ROLLBACK_VARIABLE}:-${withoutLine}}"`],
+    args: [],
+    member,
+    reads: false,
+    retries: 0,
     initContainer: removalLog(pods.set, member.dataDir),
   });
 }

@@ -59,6 +59,7 @@ describe('the steps', () => {
       'check',
       'start-clients',
       'resume-gitops',
+      'roll-back',
       'clean-up',
     ]);
     const gone = 'kubectl wait --for=delete pod/etcd-0 pod/etcd-1 pod/etcd-2 --timeout=10m';
@@ -81,6 +82,20 @@ describe('the steps', () => {
       shell(`kubectl() { echo "$1"; case "$*" in *job/etcd-read-*) ${status};; esac; }`, ...commands, ':');
     expect(run('false')).toBe('wait\n');
     expect(run('true')).toBe('wait\nscale\nwait\n');
+  });
+
+  test('roll back only on request, each volume with the first line that its own restore printed', () => {
+    const { commands, notes } = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back');
+    const kubectl = `kubectl() { for last; do :; done; case "$*" in
+      "logs "*job-name=*) printf 'restored\\n  sh -ec "$old %s"\\n  sh -ec earlier\\n' "\${last##*-}";;
+      "set env "*) grep -o 'data-etcd-.'; echo "$last";;
+      "replace "*) cat;;
+      *jsonpath*) echo Complete Complete Complete;;
+    esac; }`;
+    expect(commands).toEqual([]);
+    expect(shell(kubectl, ...notes[0]!.split('\n').slice(1))).toBe(
+      [0, 1, 2].map((ordinal) => `data-etcd-${ordinal}\nROLLBACK=  sh -ec "$old ${ordinal}"\n`).join(''),
+    );
   });
 
   test('have an end to every wait', () => {

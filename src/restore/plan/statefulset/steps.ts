@@ -15,6 +15,7 @@ import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
 import { JOB_LABEL, restoreSecretName } from './job-manifest.ts';
 import { cleanUpJob, type JobPlan, restoreJob } from './jobs.ts';
 import { createCommands, nameOfJob, waitCommand } from './job-commands.ts';
+import { rollbackCommands } from './roll-back.ts';
 import type { PlannedJob, StatefulSetInput } from './types.ts';
 import { inlineSecretNames } from './warden-container.ts';
 
@@ -32,6 +33,12 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
   const names = jobs.filter((job) => job.step === 'restore').map(({ manifest }) => nameOfJob(manifest));
   const readJob = jobs.find((job) => job.step === 'read-backup')!.manifest;
   const wasRead = kubectl('wait', '--for=condition=complete', nameOfJob(readJob), '--timeout=5s');
+  const stopPods = `${wasRead} && ${kubectl('scale', object, '--replicas=0')} && ${waitForPodDeletion}`;
+  const startPods = [
+    kubectl('scale', object, `--replicas=${count}`),
+    kubectl('wait', `--for=jsonpath={.status.readyReplicas}=${count}`, object, '--timeout=10m'),
+  ];
+  const rollback = rollbackCommands(plan, kubectl);
   const gitOps = gitOpsOf(pods.set.object);
   const before = pods.set.object.spec?.persistentVolumeClaimRetentionPolicy;
   const [first, ...others] = [
@@ -58,7 +65,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       title: 'stop all etcd pods',
       why: 'two pods on the same node can mount the same volume, so all etcd pods must be gone before the volumes are restored',
       where: KUBECTL_HOST,
-      commands: [`${wasRead} && ${kubectl('scale', object, '--replicas=0')} && ${waitForPodDeletion}`],
+      commands: [stopPods],
       answer: '"condition met" for the Job that read the backup, and for each pod that was running',
       notes: [
         `a pod on a dead node stays Terminating. Make sure that the node is powered off, and only then force-delete the pod:\n${kubectl('delete', '--force', 'pod', 'NAME')}`,
@@ -78,7 +85,6 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
           kubectl('logs', '--prefix', '--tail=20', '-l', `${JOB_LABEL}=${pods.set.name}`),
           kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${pods.set.name}`),
         ].join('\n'),
-        "keep those logs: each has the line that rolls back its volume. To use it, stop all etcd pods as above, run it in a pod with that Job's user and mounts, and start the pods as below",
       ],
     }),
     step({
@@ -86,10 +92,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       title: 'start all etcd pods',
       why: 'the pods need no configuration changes: etcd reads the membership from the restored data directory',
       where: KUBECTL_HOST,
-      commands: [
-        kubectl('scale', object, `--replicas=${count}`),
-        kubectl('wait', `--for=jsonpath={.status.readyReplicas}=${count}`, object, '--timeout=10m'),
-      ],
+      commands: startPods,
       answer: '"condition met"',
     }),
     check(plan, jobs, kubectl),
@@ -110,6 +113,26 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       ...(gitOps.length === 0
         ? { decision: true, notes: EXAMPLES.map(({ controller, resume }) => [`${controller}:`, ...resume].join('\n')) }
         : {}),
+    }),
+    // Scripts run the commands of every step, so these are notes.
+    step({
+      name: 'roll-back',
+      title: 'ONLY TO UNDO THIS RESTORE: put the old data back',
+      why: 'the cluster then lacks all writes since the restore. This needs the logs of the restore Jobs, which stay for 7 days',
+      where: KUBECTL_HOST,
+      decision: true,
+      notes: [
+        [
+          'repeat the steps that pause Argo CD or Flux, retain the PVCs and stop the clients. Then swap the data:',
+          stopPods,
+          ...guarded(waitForPodDeletion, rollback.create),
+          rollback.wait,
+        ].join('\n'),
+        [
+          'when each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps after the check:',
+          ...startPods,
+        ].join('\n'),
+      ],
     }),
     step({
       name: 'clean-up',
