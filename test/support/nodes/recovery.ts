@@ -8,6 +8,8 @@ import type { Result, RunOptions } from './shell.ts';
 import { typeInTerminal } from './tutorial.ts';
 
 export interface RecoverOptions extends RunOptions {
+  /** Runs another release. */
+  readonly executable?: string;
   /** Kills the command at this crash point. */
   readonly crashAt?: string;
   /** With `ETCD_WARDEN_TRANSCRIPTS=DIRECTORY`, the output is appended to this file there, for the docs. */
@@ -16,9 +18,9 @@ export interface RecoverOptions extends RunOptions {
 
 /** Runs `etcd-warden`, whatever its exit code. `output` has standard error first, on one line, for assertions. */
 export async function warden(host: Host, args: readonly string[], options: RecoverOptions = {}): Promise<Result & { output: string }> {
-  const { crashAt, transcript, env, timeoutMs = 480_000 } = options;
+  const { executable = 'etcd-warden', crashAt, transcript, env, timeoutMs = 480_000 } = options;
   const crash = crashAt === undefined ? {} : { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: crashAt };
-  const result = await host.attempt(['etcd-warden', ...args], { env: { ...env, ...crash }, timeoutMs });
+  const result = await host.attempt([executable, ...args], { env: { ...env, ...crash }, timeoutMs });
   saveTranscript(transcript, host, args, `${result.stderr}${result.stdout}[exit code ${result.code}]`);
   return { ...result, output: `${result.stderr}${result.stdout}`.replaceAll(/\s+/g, ' ') };
 }

@@ -1,0 +1,65 @@
+// @programs debian-root etcd-3.6 ip
+/** etcd-warden is upgraded or downgraded in the middle of a recovery. Each test has its own cluster. */
+import { dirname } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { Host } from '../support/nodes/host.ts';
+import { SHARED } from '../support/nodes/network.ts';
+import { recover, untilWaiting } from '../support/nodes/recovery.ts';
+import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { buildCommit, LAST_RELEASE } from '../support/releases.ts';
+import { temporaryDirectory } from '../support/watchdog.ts';
+
+const LAST = { executable: `${SHARED}/last/bin/etcd-warden` };
+const STORE = ['--from', '/var/store'];
+
+let site: Site;
+beforeAll(async () => {
+  site = await startSite();
+  const executable = await buildCommit(LAST_RELEASE, temporaryDirectory('release'));
+  await site.network.copyIn(dirname(dirname(executable)), `${SHARED}/last`);
+});
+afterEach(async () => void (await Promise.all((await Host.poweredOn(site.network)).map((host) => host.powerOff()))));
+afterAll(() => site.stop());
+
+/** The key is `saved` in the backup of `source`, and `original` in the cluster. */
+async function start(...names: string[]): Promise<{ victim: Victim; source: string[] }> {
+  const victim = await startVictim(site, names, '3.6');
+  const [host] = victim.hosts;
+  await victim.etcd.etcdctl(host, 'put', 'key', 'saved');
+  const { id } = JSON.parse(await host.sh(`${LAST.executable} backup --json --to /var/store`));
+  await victim.etcd.etcdctl(host, 'put', 'key', 'original');
+  return { victim, source: [id, ...STORE] };
+}
+
+test.each([
+  ['an upgrade', 'up', LAST, {}],
+  ['a downgrade', 'down', {}, LAST],
+])('after %s, an interrupted recovery can be undone, or finished and then undone', async (_, name, before, after) => {
+  const { victim, source } = await start(name);
+  const [host] = victim.hosts;
+  await recover(host, source, { ...before, crashAt: 'recover-check' });
+  await recover(host, ['--undo', ...STORE], after);
+  expect(await victim.read(host, 'key')).toBe('original');
+
+  await recover(host, source, { ...before, crashAt: 'recover-restore' });
+  await recover(host, source, after);
+  expect(await victim.read(host, 'key')).toBe('saved');
+  await recover(host, ['--undo', ...STORE], after);
+  expect(await victim.read(host, 'key')).toBe('original');
+});
+
+test('a recovery and a join of the last release are finished after an upgrade, while a third host keeps that release', async () => {
+  const { victim, source } = await start('m1', 'm2', 'm3');
+  const [first, second, third] = victim.hosts;
+  const join = ['--join', first.address];
+  const upgrade = async (host: Host, args: string[], crashAt: string): Promise<void> => {
+    await recover(host, args, { ...LAST, crashAt });
+    await recover(host, args);
+  };
+  await Promise.all([
+    upgrade(first, source, 'recover-configure'),
+    untilWaiting(first).then(() => Promise.all([upgrade(second, join, 'recover-wait'), recover(third, join, LAST)])),
+  ]);
+  expect([await victim.listVoters(first), await victim.read(second, 'key')]).toEqual([['m1', 'm2', 'm3'], 'saved']);
+});
