@@ -143,6 +143,7 @@ test('if authentication fails because quorum is lost, the members are started', 
   });
   expect(nextSteps(advise([finding], { ...FACTS, view: undefined, endpoints }))[0]).toMatchObject({
     title: 'start etcd',
+    notes: expect.arrayContaining([expect.stringContaining('If etcd already runs')]),
     why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
 });

@@ -8,7 +8,7 @@ const BUSY: Party = { ...EMPTY, revision: '900' };
 const RESTORED: Party = { ...EMPTY, revision: '80', isRestored: true };
 
 function outcomeOf(selected: Party, acceptedIds: readonly string[], state: RivalVoter['state']): string {
-  const dispute = disputeOf({ selected, rival: OLD, rivalVoters: [{ name: 'm1', peerUrls: [], state }] }, acceptedIds);
+  const dispute = disputeOf({ selected, rival: OLD, rivalVoters: [{ name: 'm1', peerUrls: [], state, mayHang: false }] }, acceptedIds);
   return dispute === undefined ? 'selected' : (dispute.evidence ?? 'undecided');
 }
 

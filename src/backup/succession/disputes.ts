@@ -1,12 +1,12 @@
 /** Gathers the facts about clusters that respond beside the selected one, and that no recovery explains. */
 import { withoutLogin } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { labelOf, mayBeHung, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ClusterAccess, ClusterView, ListedMember } from '../../etcd/types.ts';
+import type { ClusterAccess, ClusterView, ListedMember, MemberError } from '../../etcd/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { disputeOf } from './dispute-verdict.ts';
-import type { MemberResponse } from './member-responses.ts';
+import { dialable, type MemberResponse } from './member-responses.ts';
 import type { Dispute, Party, RivalVoter } from './types.ts';
 
 const LIST_TIMEOUT_MS = 5_000;
@@ -33,6 +33,7 @@ export async function findDisputes(access: ClusterAccess, search: DisputeSearch,
         name: labelOf(voter),
         peerUrls: voter.peerUrls,
         state: stateOf(voter, responders, view),
+        mayHang: mayBeHung(endpointErrorOf(voter, access, view)),
       }));
     const dispute = disputeOf({ selected, rival: partyOf(clusterId, responders, listed), rivalVoters }, acceptedIds);
     if (dispute !== undefined) disputes.push(dispute);
@@ -62,6 +63,11 @@ function stateOf({ id, peerUrls, clientUrls }: ListedMember, responders: readonl
   if (clientUrls.length === 0) return 'absent';
   const inUse = view.members.filter(({ reachable }) => reachable).flatMap((member) => [...member.peerUrls, ...member.clientUrls]);
   return [...peerUrls, ...clientUrls].some((url) => inUse.includes(url)) ? 'taken' : 'absent';
+}
+
+function endpointErrorOf({ clientUrls }: ListedMember, access: ClusterAccess, { silent }: ClusterView): MemberError | undefined {
+  const addresses = new Set(clientUrls.map((url) => dialable(access, url)));
+  return silent.find(({ endpoint }) => addresses.has(endpoint))?.error;
 }
 
 function partyOf(clusterId: string, responders: readonly Responder[], listed: readonly ListedMember[]): Party {

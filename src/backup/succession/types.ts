@@ -26,6 +26,8 @@ export interface RivalVoter {
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly state: 'responds' | 'taken' | 'absent';
+  /** Its endpoint neither responds nor refuses connections. */
+  readonly mayHang: boolean;
 }
 
 /** The endpoints have selected one cluster, but a rival may be the real one, and no recovery relates the two. */

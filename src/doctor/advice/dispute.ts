@@ -5,7 +5,7 @@ import { memberLocation, type Step } from '../../step.ts';
 import type { Dispute, Party, RivalVoter } from '../../backup/succession/types.ts';
 import { namesOf } from '../members/dispute.ts';
 import { restoreSteps } from './recover.ts';
-import { startCommands } from './start.ts';
+import { startOrRestart } from './start.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
 export const disputeSteps: Adviser = ({ dispute }, facts) => {
@@ -42,9 +42,9 @@ function survivorSteps(dispute: Dispute, facts: AdviceFacts): Step[] {
 }
 
 function startStep(voter: RivalVoter, rival: Party, { host }: AdviceFacts): Step {
-  const commands = startCommands(host && setupFor(host, voter.name));
+  const { title, commands } = startOrRestart(voter.name, host && setupFor(host, voter.name), voter.mayHang);
   return {
-    title: `start member ${voter.name}`,
+    title,
     where: locationOf(voter),
     commands,
     notes: [`the member keeps its data, and cluster ${rival.clusterId} needs it for a quorum. Leave ${namesOf(rival)} running`],

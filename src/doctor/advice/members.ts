@@ -67,7 +67,7 @@ function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
     where: plural(endpoints.length, `the host of ${only}`, "each member's host"),
     commands,
     notes: [
-      'the members keep their data',
+      'the members keep their data. If etcd already runs, it may hang: run `etcd-warden doctor` on its host',
       ...(endpoints.length === 1
         ? [`only ${only} was queried: if the cluster has other members, list them with --endpoints, and retry`]
         : []),

@@ -1,23 +1,24 @@
 /** Advice for starting or restarting etcd on a member. */
 import type { Member } from '../../etcd/types.ts';
-import { isStopped, labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { labelOf, mayBeHung } from '../../etcd/cluster/cluster-view.ts';
 import { type MemberSetup, setupFor } from '../../platform/platform.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import { type AdviceFacts } from './types.ts';
 
-/** With these errors, the etcd process may be running but hung. */
-const UNRESPONSIVE_CODES = new Set(['timeout', 'request-timed-out', 'unreachable']);
+export function startOrRestart(label: string, setup: MemberSetup | undefined, mayHang: boolean): Pick<Step, 'title' | 'commands'> {
+  if (!mayHang) return { title: `start member ${label}`, commands: startCommands(setup) };
+  return { title: `restart member ${label} if its host is up and no defragmentation is blocking it`, commands: restartCommands(setup) };
+}
 
 export function startStep(member: Member, { host, warden }: Pick<AdviceFacts, 'host' | 'warden'>): Step {
   const label = labelOf(member);
-  const hangs = UNRESPONSIVE_CODES.has(member.error?.code ?? '') && !isStopped(member.error);
   const setup = host && setupFor(host, member.name);
-  const commands = hangs ? restartCommands(setup) : startCommands(setup);
+  const { title, commands } = startOrRestart(label, setup, mayBeHung(member.error));
   const log = logCommand(setup);
   return {
-    title: hangs ? `restart member ${label} if its host is up and no defragmentation is blocking it` : `start member ${label}`,
+    title,
     why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
     where: locationOf(member),
     commands,

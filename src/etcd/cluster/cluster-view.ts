@@ -7,6 +7,13 @@ export function isStopped(error: MemberError | undefined): boolean {
   return error?.connection === 'refused';
 }
 
+const UNRESPONSIVE_CODES: ReadonlySet<string> = new Set(['timeout', 'request-timed-out', 'unreachable']);
+
+/** The etcd process may be running but hung. A command that only starts it would then do nothing. */
+export function mayBeHung(error: MemberError | undefined): boolean {
+  return error !== undefined && UNRESPONSIVE_CODES.has(error.code) && !isStopped(error);
+}
+
 export interface Absent {
   readonly endpoint: string;
   readonly name: string | undefined;

@@ -90,6 +90,19 @@ test.concurrent('a lower revision counts against a member that started empty, bu
   expect(first).toMatchObject({ title: 'start member m2', why: expect.stringContaining('has the higher revision') });
 });
 
+test.concurrent('a hung member of the real cluster is restarted, because starting it would do nothing', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2, m3] = cluster.members as [Member, Member, Member];
+  await write(cluster, m3, 1);
+  await startAsNewCluster([m1], cluster);
+  m2.pause();
+  const [first] = await fetchSteps(cluster, 'status', '--cluster-only');
+  expect(first).toMatchObject({
+    title: expect.stringMatching(/^restart member m2 /),
+    why: expect.stringContaining('has the higher revision'),
+  });
+});
+
 test.concurrent('without a store, a survivor is not called the only source', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   for (const member of cluster.members.slice(1)) await member.kill();
