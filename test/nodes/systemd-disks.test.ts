@@ -62,9 +62,10 @@ test.each([
 
 test('an unseen disk does not stop the recovery from NOSPACE', async () => {
   const host = await startHost('nospace', `${mount('/var/lib/etcd')}; ${mount(DATA)}`);
+  // Any write copies the newest few values. With values of 1 MB, that alone can use up the free fifth of this quota.
   await host.sh(`
     ${setPrivately('ETCD_QUOTA_BACKEND_BYTES=16000000')}; ${INIT}; rm /etc/systemd/system/*.d/etcd-disks.conf; ${fill('/var/lib/etcd')}
-    while head -c 1000000 /dev/zero | etcdctl put key; do :; done`);
+    while head -c 100000 /dev/zero | etcdctl put key; do :; done`);
   expect(await host.sh('etcdctl alarm list')).toContain('NOSPACE');
   expect(await runInUnit(host, 'run --once')).toContain('cannot see the disk');
   expect(await host.sh('etcdctl put key value')).toContain('OK');
