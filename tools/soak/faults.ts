@@ -1,5 +1,5 @@
 /** The faults that the soak test injects. Each lane injects one fault at a time, and the lanes run concurrently. */
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -33,8 +33,8 @@ export const LANES: Readonly<Record<string, Readonly<Record<string, Fault>>>> = 
     'the bucket responds with 503': (testbed, _random, ms, signal) => breakBucket(testbed, { status: 503, code: 'SlowDown' }, ms, signal),
     'the bucket resets connections': (testbed, _random, ms, signal) => breakBucket(testbed, 'reset-before', ms, signal),
     'the bucket does not respond': (testbed, _random, ms, signal) => breakBucket(testbed, 'stall', ms, signal),
-    'the disk is missing': (testbed, _random, ms, signal) => unmount(testbed, false, ms, signal),
-    'the disk is not mounted: its directory is empty': (testbed, _random, ms, signal) => unmount(testbed, true, ms, signal),
+    'the disk is missing': (testbed, _random, ms, signal) => removeDisk(testbed, ms, signal),
+    'the disk is not mounted: its directory is empty': (testbed, _random, ms, signal) => unmountDisk(testbed, ms, signal),
   },
   clients: {
     'clients connect to the API and send nothing': (testbed, _random, ms, signal) =>
@@ -167,18 +167,26 @@ async function breakBucket(testbed: Testbed, action: FaultAction, ms: number, si
   await sleep(afterMs, signal);
 }
 
-async function unmount(testbed: Testbed, empty: boolean, ms: number, signal: AbortSignal): Promise<void> {
+async function removeDisk({ disk, findings, outages }: Testbed, ms: number, signal: AbortSignal): Promise<void> {
   const fromMs = Date.now();
-  const away = `${testbed.disk}-away`;
-  renameSync(testbed.disk, away);
-  if (empty) mkdirSync(testbed.disk, { mode: 0o700 });
+  disk.removePath();
   await sleep(ms, signal);
-  if (existsSync(testbed.disk)) {
-    if (!empty) testbed.findings.push('a directory was created in place of the missing disk');
-    renameSync(testbed.disk, `${testbed.disk}-below-${fromMs}`);
+  if (existsSync(disk.path)) {
+    findings.push('a directory was created in place of the missing disk');
+    renameSync(disk.path, `${disk.path}-created-${fromMs}`);
   }
-  renameSync(away, testbed.disk);
-  testbed.outages.push({ store: DISK, fromMs, toMs: Date.now() });
+  disk.mount();
+  outages.push({ store: DISK, fromMs, toMs: Date.now() });
+}
+
+async function unmountDisk({ disk, findings, outages }: Testbed, ms: number, signal: AbortSignal): Promise<void> {
+  const fromMs = Date.now();
+  disk.unmount();
+  await sleep(ms, signal);
+  disk.mount();
+  outages.push({ store: DISK, fromMs, toMs: Date.now() });
+  const hidden = disk.listHiddenFiles();
+  if (hidden.length > 0) findings.push(`written to the mount point of the unmounted disk: ${hidden.join(', ')}`);
 }
 
 interface FloodOptions {

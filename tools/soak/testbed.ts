@@ -1,5 +1,5 @@
 /** The testbed of the soak test: three etcd members, a local store, an S3 server behind a fault-injecting proxy, and the daemon. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createCa } from '../../test/support/network/certificates.ts';
 import { startCluster, type Cluster } from '../../test/support/etcd/cluster.ts';
@@ -8,6 +8,7 @@ import { freePorts } from '../../test/support/processes.ts';
 import { startDaemon, type Daemon, type WardenConfig } from '../../test/support/run-warden.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { Disk } from './disk.ts';
 import type { Outage } from './ledger.ts';
 
 export const DISK = 'disk';
@@ -27,8 +28,7 @@ export interface Testbed extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly s3: S3FaultProxy;
   readonly daemon: Daemon;
-  /** The directory of the store `disk`. */
-  readonly disk: string;
+  readonly disk: Disk;
   readonly tokenFile: string;
   /** The CA that issued the API's certificate. */
   readonly ca: string;
@@ -59,8 +59,7 @@ export async function createTestbed(everySeconds: number, timeoutMs: number): Pr
   const api = { tokenFile: secret('token', TOKEN), certFile: secret('cert', certificate), keyFile: secret('key', key) };
   const keys = { accessKeyIdFile: secret('access', gateway.accessKey), secretAccessKeyFile: secret('secret', gateway.secretKey) };
   const bucket = { type: 's3', bucket: 'backups', endpoint: s3.url, region: gateway.region, pathStyle: true, ...keys };
-  const disk = path('disk');
-  mkdirSync(disk, { mode: 0o700 });
+  const disk = new Disk(path('disk'));
   const [port = 0, ...apiPorts] = await freePorts(3);
   const config = ({ apiPort, host }: ApiSettings): WardenConfig => ({
     http: { listen: `127.0.0.1:${port}` },
@@ -74,7 +73,7 @@ export async function createTestbed(everySeconds: number, timeoutMs: number): Pr
         retention: { keepLast: 100_000 },
       },
     },
-    stores: { [DISK]: { type: 'local', path: disk }, [BUCKET]: bucket },
+    stores: { [DISK]: { type: 'local', path: disk.path }, [BUCKET]: bucket },
   });
   const current = { apiPort: apiPorts[0]!, host: HOSTS[0]! };
   const daemon = stack.use(await startDaemon(config(current), { timeoutMs }));
