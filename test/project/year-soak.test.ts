@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DAY_MS, START_MS } from '../../tools/soak/year/clock.ts';
 import type { Signal } from '../../tools/soak/year/types.ts';
-import { boundedViolations, loudViolations, quietViolations } from '../../tools/soak/year/verdicts.ts';
+import { boundedViolations, loudViolations, quietViolations, surplusCheckViolations } from '../../tools/soak/year/verdicts.ts';
 
 function hoursWith(count: number, kind: Signal['kind'], name: string) {
   return Array.from({ length: count }, () => ({ hourMs: START_MS, signals: [{ kind, name, detail: '' }] }));
@@ -24,4 +24,10 @@ test('usage may grow with the kept backups, but not with age', () => {
   const at = (day: number, keptBackups: number) => ({ hourMs: START_MS + day * DAY_MS, keptBackups, usage: { requests: day } });
   expect(boundedViolations([at(200, 10), at(400, 20)])).toEqual([]);
   expect(boundedViolations([at(200, 10), at(400, 12)])).toMatchObject([{ what: 'requests grow with age' }]);
+});
+
+test('a kept backup may collect a check every 15 days, but not one from each of three hosts', () => {
+  const afterYear = (count: number) => surplusCheckViolations(new Map([['20410101T000000000Z-3m5674', count]]), Date.UTC(2042, 0, 1));
+  expect(afterYear(25)).toEqual([]);
+  expect(afterYear(75)).toMatchObject([{ what: 'a backup is checked too often' }]);
 });

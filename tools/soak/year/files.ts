@@ -21,3 +21,9 @@ export function listBackupIds(directory: string): string[] {
   const withData = new Set(idsBy(/([^/]+)\.db\.zst$/));
   return idsBy(/([^/]+)\.r\d+\.json$/).filter((id) => withData.has(id));
 }
+
+/** Returns how many checks each backup has. The checks of removed backups are left out. */
+export function countChecks(directory: string): Map<string, number> {
+  const files = listFiles(directory);
+  return new Map(listBackupIds(directory).map((id) => [id, files.filter((path) => path.includes(`/checks/${id}/`)).length]));
+}

@@ -5,7 +5,7 @@ import { startCluster } from '../../../test/support/etcd/cluster.ts';
 import { encode } from '../../../test/support/etcd/protobuf.ts';
 import { runInProcess } from '../../../test/support/run-in-process.ts';
 import type { S3Request } from '../../../test/support/stores/s3-fault-proxy.ts';
-import { listBackupIds, listFiles } from './files.ts';
+import { countChecks, listBackupIds, listFiles } from './files.ts';
 import type { TakenBackup } from './retention-model.ts';
 import type { Site } from './site.ts';
 import type { Violation } from './types.ts';
@@ -67,10 +67,12 @@ export async function measureUsage(site: Site, requests: readonly S3Request[]): 
   const stateFiles = hosts.flatMap(({ stateDir }) => listFiles(stateDir));
   const { keyPrefix } = config.clusters['main']!;
   const ownKeys = await cluster.etcdctl(['get', '--prefix', keyPrefix]);
+  // A backup collects checks for as long as it is kept, so they have a bound of their own.
+  const checks = [...countChecks(bucket.directory).values()].reduce((sum, count) => sum + count, 0);
   return {
     requests: requests.length,
     downloads: requests.filter(({ verb, path }) => verb === 'Get' && path.includes('.db.zst')).length,
-    objects: listFiles(bucket.directory).length,
+    objects: listFiles(bucket.directory).length - checks,
     'state files': stateFiles.length,
     'bytes of state': stateFiles.reduce((sum, path) => sum + (statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0),
     'keys in etcd': ownKeys.split('\n').filter((line) => line.startsWith(keyPrefix)).length,

@@ -9,7 +9,7 @@ import { hasExpired } from './bucket.ts';
 import type { CalendarHour } from './calendar.ts';
 import { DAY_MS, HOUR_MS, jumpTo, redate } from './clock.ts';
 import { DaemonRunner } from './daemon-runner.ts';
-import { listFiles } from './files.ts';
+import { countChecks, listFiles } from './files.ts';
 import { endIncident, type Incident } from './incidents.ts';
 import { checkRestore, compareStores, measureUsage, offsiteOf, writeWorkload } from './inspect.ts';
 import type { Monitoring } from './installations.ts';
@@ -20,7 +20,7 @@ import { keptBy, type TakenBackup } from './retention-model.ts';
 import { notificationsOf } from './signals.ts';
 import type { Site } from './site.ts';
 import type { Runner, Scrape, Signal, Violation } from './types.ts';
-import { boundedViolations, loudViolations, type MeasuredHour, quietViolations, reportsIn } from './verdicts.ts';
+import { boundedViolations, loudViolations, type MeasuredHour, quietViolations, reportsIn, surplusCheckViolations } from './verdicts.ts';
 
 interface RecordedHour {
   readonly hourMs: number;
@@ -68,6 +68,7 @@ export class Life {
       const earlierRequests = requests.length;
       const { signals } = await this.#runHour(hourMs);
       violations.push(...compareStores(site, this.#expected, hourMs));
+      violations.push(...surplusCheckViolations(countChecks(site.bucket.directory), hourMs));
       measured.push({ hourMs, keptBackups: this.#expected.length, usage: await measureUsage(site, requests.slice(earlierRequests)) });
       for (const event of events) signals.push(...(await event(site, this.#runner)));
     }

@@ -1,4 +1,5 @@
 /** Decides whether the recorded hours were quiet, loud and bounded. Pure. */
+import { timeOfId } from '../../../src/format/ids.ts';
 import { DAY_MS, DAYS, START_MS } from './clock.ts';
 import type { Incident } from './incidents.ts';
 import type { Signal, Violation } from './types.ts';
@@ -21,6 +22,10 @@ const BACKUP_FAILURE = /^(backup-failed|EtcdWarden(BackupsFail|BackupTooOld|JobF
 const MAX_GROWTH = 1.5;
 /** Less than this shows no trend. The maintenance record, on disk and in etcd, gains a mark in each of its first 96 hours. */
 const NEGLIGIBLE: Readonly<Record<string, number>> = { downloads: 4, 'keys in etcd': 4, 'bytes of state': 16_384, 'bytes in etcd': 4_096 };
+/** While a backup is the newest, it may get a deferred proof, a verification and a drill. */
+const CHECKS_OF_NEWEST = 3;
+/** An older backup is verified again after half of the default `verify.every`. */
+const CHECK_INTERVAL_MS = 15 * DAY_MS;
 
 export function quietViolations(hours: readonly SignalledHour[]): Violation[] {
   const repeats = (warning: Signal): boolean =>
@@ -63,5 +68,22 @@ export function boundedViolations(hours: readonly MeasuredHour[]): Violation[] {
     if (late <= limit) return [];
     const detail = `from ${early} to ${late}, with ${keptGrowth.toFixed(1)} times as many backups`;
     return [{ promise: 'bounded', what: `${resource} grow with age`, detail, hourMs }];
+  });
+}
+
+/** @param checks the number of checks by backup ID */
+export function surplusCheckViolations(checks: ReadonlyMap<string, number>, hourMs: number): Violation[] {
+  return [...checks].flatMap(([id, count]): Violation[] => {
+    const ageMs = Math.max(0, hourMs - timeOfId(id)!);
+    const limit = CHECKS_OF_NEWEST + Math.floor(ageMs / CHECK_INTERVAL_MS);
+    if (count <= limit) return [];
+    return [
+      {
+        promise: 'bounded',
+        what: 'a backup is checked too often',
+        detail: `${id} has ${count} checks instead of at most ${limit}`,
+        hourMs,
+      },
+    ];
   });
 }
