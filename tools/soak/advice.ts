@@ -17,7 +17,7 @@ export async function soakAdvice({ minutes, seed }: { readonly minutes: number; 
     const names = disasters.map(({ name }) => name).join(', and ');
     printTitle(`${roundSeed}: ${names}`);
     const { violations } = await runScenario(disasters, random, printLine).catch((error: unknown) => ({ violations: [errorText(error)] }));
-    if (violations.length === 0) printLine('repaired');
+    printLine(violations.length === 0 ? 'repaired' : `NOT REPAIRED: ${violations[0]}`);
     for (const violation of violations) failed.push(`--seed ${roundSeed}, ${names}: ${violation}`);
   }
   printTitle(`${round} clusters, ${failed.length} VIOLATIONS`);

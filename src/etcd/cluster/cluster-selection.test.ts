@@ -30,6 +30,7 @@ describe('cluster selection', () => {
     for (const working of [[], [0xaan, 0xbbn]])
       await expect(choose(two, ...working)).rejects.toMatchObject({
         code: 'cluster-ids-disagree',
+        hint: expect.stringContaining('may have started without its data'),
         message: expect.stringMatching(/prod .*http:\/\/a:1 belongs to aa, http:\/\/b:1 belongs to bb/) as string,
       });
   });

@@ -4,7 +4,7 @@
  * was followed, is a violation.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { ERRORS } from '../../../src/errors.ts';
+import { type ErrorDetails, ERRORS } from '../../../src/errors.ts';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
 import { decide, type Decision, replacementOperator, needsOperator, powerOn, type PrintedStep } from './operator.ts';
@@ -76,6 +76,14 @@ function allowedAttemptsOf(step: PrintedStep): number {
   const isCheck = step.title.startsWith('wait') || READ_ONLY_COMMAND.test(step.commands[0] ?? '');
   if (isCheck) return MAX_CHECKS;
   return commandsInNotes(step).length > 0 ? 2 * MAX_ATTEMPTS : MAX_ATTEMPTS;
+}
+
+/** If the endpoints select no cluster, the command refuses, and its hint is the advice. */
+function parseSteps(json: string): readonly PrintedStep[] {
+  const { steps, error } = JSON.parse(json) as { steps?: readonly PrintedStep[]; error?: ErrorDetails };
+  if (steps !== undefined) return steps;
+  if (error?.code !== 'cluster-ids-disagree' || error.hint === undefined) throw new Error('there are no steps');
+  return [{ title: error.hint, why: error.message, where: null, commands: [], notes: [], decision: true }];
 }
 
 export async function followAdvice(stage: Stage, { duties, command, log }: FollowOptions): Promise<Transcript> {
@@ -152,9 +160,9 @@ export async function followAdvice(stage: Stage, { duties, command, log }: Follo
     const { code, stdout, stderr } = await stage.run(stage.adviceLine(command(turn)), null);
     let steps: readonly PrintedStep[];
     try {
-      ({ steps } = JSON.parse(stdout) as { steps: readonly PrintedStep[] });
+      steps = parseSteps(stdout);
     } catch (error) {
-      reportViolation(`${command(turn)} --json exited with code ${code} and printed no JSON: ${errorText(error)}\n${stdout}${stderr}`);
+      reportViolation(`${command(turn)} --json exited with code ${code} and printed no advice: ${errorText(error)}\n${stdout}${stderr}`);
       break;
     }
     record(
