@@ -1,5 +1,5 @@
 /** Decides which backups may be chosen without their ID. Pure. */
-import { isAccepted } from './generations/states.ts';
+import { confirmedIdsOf, isAccepted } from './generations/states.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
@@ -28,6 +28,12 @@ export function isEligible(backup: Backup): boolean {
  */
 export function newestAcceptedBackup(catalog: Pick<Catalog, 'backups' | 'generations'>): Backup | undefined {
   return acceptedBackups(catalog).findLast(isEligible);
+}
+
+/** Whether the newest accepted backup is of a generation that only precedes a confirmed one. */
+export function isNewestAcceptedUnconfirmed(catalog: Pick<Catalog, 'backups' | 'generations' | 'facts'>): boolean {
+  const backup = newestAcceptedBackup(catalog);
+  return backup !== undefined && !confirmedIdsOf(catalog.backups, catalog.facts).has(backup.generationId);
 }
 
 export function acceptedBackups({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Backup[] {

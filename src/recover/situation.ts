@@ -1,5 +1,5 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
-import { isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { isEligible, isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
@@ -212,6 +212,7 @@ async function checkOwnDisk(
     revision: disk.summary.head.revision,
     isIntact: disk.log !== undefined && disk.warnings.length === 0,
     differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
+    isBackupUnconfirmed: inputs.catalog !== undefined && isNewestAcceptedUnconfirmed(inputs.catalog),
   };
 }
 

@@ -38,9 +38,10 @@ export function findEmptiedQuorum(
   );
 }
 
-/** A member whose data contradicts the backups is the odd one, so the others may replace it. */
+/** A member whose data contradicts confirmed backups is the odd one, so the others may replace it. */
 export function findOtherHistory({ own }: SituationFacts, { differs }: GatheredFacts['history'], host: HostFacts): Refusal | undefined {
-  if (differs === undefined || own?.differsFromBackup !== undefined) return undefined;
+  const isOddOne = own?.differsFromBackup !== undefined && own.isBackupUnconfirmed !== true;
+  if (differs === undefined || isOddOne) return undefined;
   return keepOwnData(`${differs.member} has a different history than ${host.dataDir} (${differs.reason})`, host);
 }
 

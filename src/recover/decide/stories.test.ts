@@ -325,6 +325,18 @@ test('a member of an undone recovery joins a later one that has not heard of it'
   expect(script.writable()).toEqual(['n2,n3']);
 });
 
+test('the backups of emptied members do not outvote the only original data after an undone recovery', () => {
+  const script = new Script(3);
+  const backUp = (): number => script.world.store.backups.push({ ...script.world.host('n1').data! });
+  backUp();
+  script.suffer('n3', 'sees the others emptied');
+  backUp();
+  recoverOnN1(script, ['n2']);
+  for (const name of ['n2', 'n1', 'n2']) script.recover(name, '--undo');
+  backUp();
+  expect(script.recover('n3')).toContain('n1 has a different history than /data');
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);

@@ -67,6 +67,8 @@ export interface DiskFacts {
   readonly isIntact: boolean;
   /** Why it does not have the history of the newest backup, which has the same cluster ID. */
   readonly differsFromBackup: string | undefined;
+  /** That backup counts as accepted only because a later generation does, as after the undo of a recovery. */
+  readonly isBackupUnconfirmed?: boolean;
 }
 
 /** The observation of the cluster that this host's data and settings belong to. */

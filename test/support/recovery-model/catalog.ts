@@ -1,5 +1,5 @@
 /** Applies the real choice of backups to a modelled store. Each write of the model is one key. */
-import { isEligible, newestAcceptedBackup } from '../../../src/catalog/eligible.ts';
+import { isEligible, isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../../../src/catalog/eligible.ts';
 import { withEmptiedMarked } from '../../../src/catalog/generations/emptied.ts';
 import { confirmedIdsOf } from '../../../src/catalog/generations/states.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
@@ -76,6 +76,10 @@ export class ModelCatalog<Data extends Stored> {
   /** The backup that guards compare with. */
   accepted(): Data | undefined {
     return this.#accepted;
+  }
+
+  isAcceptedUnconfirmed(): boolean {
+    return isNewestAcceptedUnconfirmed(this.#catalog);
   }
 
   /** The backup that a recovery uses without a disk and without a named source. */

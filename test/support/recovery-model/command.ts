@@ -66,7 +66,7 @@ function planOn(run: Run, command: Command): Planned {
   const others = ({ situation }: Facts): Host[] =>
     situation!.clusters[0]!.members.filter(({ state }) => state === 'responds').map(({ name }) => world.host(name));
   const gather: { [Name in keyof GatheredFacts]: (facts: Facts) => GatheredFacts[Name] } = {
-    situation: () => readSituation(world, host, recorded, accepted, backup),
+    situation: () => readSituation(world, host, recorded, catalog, backup),
     superseded: () =>
       observe(world, host, (journal as ModelRebuild).rebuild.clusters, {
         ...recorded,

@@ -2,6 +2,7 @@
 import { standingClaimsOf } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../../../src/format/succession.ts';
 import type { Observation, OldCluster, OldMember, SituationFacts } from '../../../src/recover/decide/types.ts';
+import type { ModelCatalog } from './catalog.ts';
 import { clientUrlOf, type Data, type Host, isPublic, peerUrlOf, reaches, type Seat, type World } from './world.ts';
 
 export type Recorded = Pick<Observation, 'successions'> & { readonly claims: World['store']['claims'] };
@@ -70,15 +71,16 @@ function findDisplacing(world: World, viewer: Host, successions: readonly Succes
   return working.find((data) => isCurrent(data) && data.members.some(({ name }) => name === viewer.name));
 }
 
-/** @param backup the newest accepted backup; `newest` need not be accepted */
+/** @param newest need not be accepted */
 export function readSituation(
   world: World,
   viewer: Host,
   recorded: Recorded,
-  backup: Data | undefined,
+  catalog: ModelCatalog<Data>,
   newest: Data | undefined,
 ): SituationFacts {
   const { data } = viewer;
+  const backup = catalog.accepted();
   const responding = world.hosts.filter((host) => responds(viewer, host)).toSorted((a, b) => b.data!.index - a.data!.index);
   const successions = mergeSuccessions([...recorded.successions, ...responding.flatMap((host) => host.data!.records)]);
   const running = responding.find((host) =>
@@ -97,7 +99,12 @@ export function readSituation(
     (backup.clusterId !== clusterId || isBehind(backup));
   const unlisted = world.initial.filter(({ name }) => members.every((seat) => seat.name !== name));
   const differs = data !== undefined && backup?.clusterId === data.clusterId && backup.history !== data.history;
-  const own = data && { revision: revisionOf(data), isIntact: true, differsFromBackup: differs ? 'its records differ' : undefined };
+  const own = data && {
+    revision: revisionOf(data),
+    isIntact: true,
+    differsFromBackup: differs ? 'its records differ' : undefined,
+    isBackupUnconfirmed: differs && catalog.isAcceptedUnconfirmed(),
+  };
   return {
     ...observed,
     stored: isUnexplained
