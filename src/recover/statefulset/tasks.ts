@@ -23,7 +23,8 @@ import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts'
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { withCluster } from '../context.ts';
-import type { PodFacts, VolumeBefore } from '../decide/pods/types.ts';
+import { historyMarkOf } from '../decide/pods/progress.ts';
+import type { PodFacts, Volume, VolumeBefore } from '../decide/pods/types.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
 import { listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
@@ -116,7 +117,8 @@ export const TASKS = {
     const isSuperseded = supersededBy(storedSuccessions(context), disk.clusterId ?? '') !== undefined;
     const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
     const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
-    return { volume: { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection }, moved, before };
+    const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection };
+    return { volume, moved, before: { ...before, history: historyMarkOf(volume) } };
   },
 
   /** Whether the API server keeps this StatefulSet in the etcd that it runs. */

@@ -87,6 +87,22 @@ describe('the content of a volume', () => {
     ['foreign', 'on a new PVC', withData(1), knowing({})],
     ['none', 'without a write', withData(0, { clusterId: 'cc', revision: '1' }), STOPPED],
   ])('is %s for data %s', (content, _, found, run) => expect(contentOf(found, run)).toBe(content));
+
+  test.each([
+    ['old', 'the same records', '900', '800', ['800.0:aaaa']],
+    ['old', 'its raft log applied', '900', '802', ['802.0:cccc', '800.0:aaaa']],
+    ['old', 'records that cannot be read', '900', '700', []],
+    ['advanced', 'later records', '950', '850', ['850.0:cccc', '800.0:aaaa']],
+    ['foreign', 'another record at the same raft index', '900', '800', ['800.0:bbbb']],
+    ['foreign', 'another record and a longer log', '950', '850', ['850.0:cccc', '800.0:bbbb']],
+    ['foreign', 'more revisions than its raft log had', '900', '803', ['803.0:cccc', '800.0:aaaa']],
+    ['foreign', 'fewer revisions', '900', '799', ['799.0:cccc']],
+  ])('is %s for the old IDs with %s', (content, _, index, revision, fingerprints) => {
+    const run = knowing({ history: { revision: '800', unapplied: 2, fingerprints: ['800.0:aaaa'] } });
+    const found = withData(0, { index, revision });
+    Object.assign(found.volume, { fingerprints });
+    expect(contentOf(found, run)).toBe(content);
+  });
 });
 
 describe('a run whose pods have elected no leader yet', () => {

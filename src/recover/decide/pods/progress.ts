@@ -1,6 +1,7 @@
 /** Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run. */
+import { parseFingerprint } from '../../../format/fingerprint.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
-import type { PastPodRun, PodFacts } from './types.ts';
+import type { HistoryMark, PastPodRun, PodFacts, Volume, VolumeBefore } from './types.ts';
 import { diskOf, hasWrites } from './volumes.ts';
 
 /**
@@ -22,9 +23,31 @@ export function contentOf(pod: PodFacts, run: PastPodRun): Content {
   if (before === undefined || before.isEmpty) return 'foreign';
   // A manual restore can have the old cluster ID, but then the old data is not in its place.
   const isOldDataAside = pod.moved.some((path) => !before.movedBefore.includes(path));
-  if (isOldDataAside) return 'foreign';
+  if (isOldDataAside || hasOtherHistory(pod, before)) return 'foreign';
   const oldIds = [before, ...run.rebuild.clusters].map(({ clusterId }) => clusterId);
   return oldIds.includes(disk.clusterId) ? compareIndexes(disk, before.index) : 'foreign';
+}
+
+export function historyMarkOf(volume: Volume): HistoryMark | undefined {
+  if (volume.kind !== 'data' || volume.fingerprints.length === 0) return undefined;
+  const { revision, waiting = 0 } = volume.disk;
+  return revision === undefined ? undefined : { revision, unapplied: waiting, fingerprints: volume.fingerprints };
+}
+
+/** An empty start or a manual restore can reuse the cluster ID, and reach the same raft index. */
+function hasOtherHistory(pod: PodFacts, { index, history: then }: VolumeBefore): boolean {
+  const now = historyMarkOf(pod.volume);
+  if (then === undefined || now === undefined) return false;
+  const newRevisions = BigInt(now.revision) - BigInt(then.revision);
+  // Each raft log entry creates at most one revision.
+  const exceedsLog = diskOf(pod)?.index === index && newRevisions > then.unapplied;
+  return newRevisions < 0n || exceedsLog || haveDifferentRecords(then, now);
+}
+
+function haveDifferentRecords(one: HistoryMark, other: HistoryMark): boolean {
+  const ours = one.fingerprints.flatMap((text) => parseFingerprint(text) ?? []);
+  const theirs = other.fingerprints.flatMap((text) => parseFingerprint(text) ?? []);
+  return ours.some(({ main, sub, digest }) => theirs.some((each) => each.main === main && each.sub === sub && each.digest !== digest));
 }
 
 function compareIndexes({ index }: DataSource, indexAtStop: string | undefined): Content {

@@ -49,7 +49,17 @@ export interface VolumeBefore {
   readonly index: string | undefined;
   /** Journals of release 1.1 lack it. */
   readonly clusterId?: string | undefined;
+  /** Undefined if its records cannot be read. Journals up to release 1.6 lack it. */
+  readonly history?: HistoryMark | undefined;
   readonly movedBefore: readonly string[];
+}
+
+/** Tells a database from another one with the same IDs and the same raft index. */
+export interface HistoryMark {
+  readonly revision: string;
+  /** The number of raft log entries after that revision. */
+  readonly unapplied: number;
+  readonly fingerprints: readonly string[];
 }
 
 /** The arguments of an account of given-up writes. They are plain JSON. */

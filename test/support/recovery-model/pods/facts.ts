@@ -28,7 +28,7 @@ export function readPods(world: SetWorld): PodFacts[] {
   });
 }
 
-function volumeOf({ name, isNodeUp, hasVolume, data }: Pod, { pods }: SetWorld): Volume {
+export function volumeOf({ name, isNodeUp, hasVolume, data }: Pod, { pods }: SetWorld): Volume {
   if (!hasVolume) return { kind: 'absent' };
   if (!isNodeUp) return { kind: 'unknown', reason: 'its node is not ready' };
   if (data === undefined) return { kind: 'empty' };
@@ -36,7 +36,12 @@ function volumeOf({ name, isNodeUp, hasVolume, data }: Pod, { pods }: SetWorld):
   // Members that join after `--force-new-cluster` get new IDs.
   const idOf = (member: string): string => `${member} ${data.history}`;
   const disk = { kind: 'disk', name, memberId: idOf(name), place: '/data', time: undefined, doubts: [], ...end } as const;
-  return { kind: 'data', disk, fingerprints: [], memberIds: pods.map((pod) => idOf(pod.name)), objection: undefined };
+  return { kind: 'data', disk, fingerprints: fingerprintsOf(data), memberIds: pods.map((pod) => idOf(pod.name)), objection: undefined };
+}
+
+/** The product samples older records too. */
+function fingerprintsOf(data: Data): string[] {
+  return data.writes.slice(-1).map((write) => `${revisionOf(data)}.0:${write.toString(16).padStart(4, '0')}`);
 }
 
 export function readSurroundings({ rivals }: SetWorld, { rebuild }: ModelRun): Surroundings {

@@ -2,10 +2,11 @@
 import { WardenError } from '../../../../src/errors.ts';
 import { yieldsToQuorum } from '../../../../src/recover/decide/gates.ts';
 import type { PodRebuildStepName, PodUndoStepName } from '../../../../src/recover/decide/step-names.ts';
+import { historyMarkOf } from '../../../../src/recover/decide/pods/progress.ts';
 import { findRivalAtStart } from '../../../../src/recover/decide/pods/rivals.ts';
 import type { PodFacts, VolumeBefore } from '../../../../src/recover/decide/pods/types.ts';
 import { findOvertaker, needsNewPvc } from '../../../../src/recover/decide/pods/volumes.ts';
-import { readPods, readSurroundings } from './facts.ts';
+import { readPods, readSurroundings, volumeOf } from './facts.ts';
 import { type ModelRun, type Pod, renewVolume, revisionOf, type SetWorld } from './world.ts';
 
 type Work = Generator<void, void>;
@@ -60,6 +61,10 @@ function beforeOf({ data, aside }: Pod): VolumeBefore {
   return { hasData, isEmpty: !hasData, index: data?.index.toString(), clusterId: data?.clusterId, movedBefore: [...aside.keys()] };
 }
 
+function inspect(pod: Pod, world: SetWorld): VolumeBefore {
+  return { ...beforeOf(pod), history: historyMarkOf(volumeOf(pod, world)) };
+}
+
 function movedByRun(pod: Pod, run: ModelRun): string[] {
   const { movedBefore } = run.before?.[pod.name] ?? beforeOf(pod);
   return [...pod.aside.keys()].filter((path) => !movedBefore.includes(path));
@@ -78,7 +83,7 @@ function requireWritable(world: SetWorld, pod: Pod): void {
 
 function* restore(world: SetWorld, run: ModelRun, shown: readonly PodFacts[]): Work {
   if (findOvertaker(run, shown, readPods(world)) !== undefined) throw surprise('a pod has received newer data');
-  run.before = { ...Object.fromEntries(world.pods.map((pod) => [pod.name, beforeOf(pod)])), ...run.before };
+  run.before = { ...Object.fromEntries(world.pods.map((pod) => [pod.name, inspect(pod, world)])), ...run.before };
   run.successor ??= world.newClusterId();
   yield;
   const builder = world.pod(run.builder);
@@ -102,7 +107,7 @@ function* copy(world: SetWorld, run: ModelRun): Work {
     requireWritable(world, pod);
     if (pod.data?.clusterId === run.successor) continue;
     if (world.pod(run.builder).data !== run.built) throw surprise('the database has changed');
-    run.before = { [pod.name]: beforeOf(pod), ...run.before };
+    run.before = { [pod.name]: inspect(pod, world), ...run.before };
     putOldDataBack(pod, run);
     world.replaceData(pod, run.built);
     yield;
