@@ -19,6 +19,7 @@ import { othersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
+import { readSuccessionsOnDisk } from './host/stopped-database.ts';
 import type { LocalMember } from './host/types.ts';
 import { AddressProbe, type Reads, type Recorded } from './old-cluster.ts';
 
@@ -51,10 +52,11 @@ interface IdentifiedCluster extends Pick<Situation, 'current' | 'memberResponses
   readonly successions: readonly Succession[];
 }
 
-export async function readSituation(member: LocalMember, recorded: Recorded, context: RecoverContext): Promise<Situation> {
+export async function readSituation(member: LocalMember, given: Recorded, context: RecoverContext): Promise<Situation> {
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
   const evidence = await readEvidence(member, probe, context);
+  const recorded = { ...given, successions: [...given.successions, ...(await readUnservedRecords(evidence, probe, context))] };
   const cluster = await identifyCluster(evidence, recorded, probe);
   const { current, memberResponses } = cluster;
   const revisions = revisionsOf(evidence, cluster);
@@ -101,6 +103,19 @@ async function readEvidence(member: LocalMember, probe: AddressProbe, context: R
     probe.probeMembers(membersOnDisk),
   ]);
   return { member, disk, newestBackup, membersOnDisk, membersInBackup, configuredMembers, staleMembers };
+}
+
+/** If the stores have missed the recovery that built this host's cluster, only its own records relate it to its rivals. */
+async function readUnservedRecords(
+  { member, disk }: Evidence,
+  probe: AddressProbe,
+  { cluster, signal }: RecoverContext,
+): Promise<Succession[]> {
+  const clusterId = member.identity?.clusterId;
+  const responses = await probe.responses();
+  const isServed = responses.some((each) => each.clusterId === clusterId && each.records !== undefined);
+  if (clusterId === undefined || isServed) return [];
+  return readSuccessionsOnDisk(disk?.database, clusterId, { keyPrefix: cluster.keyPrefix, signal });
 }
 
 async function readMembersOnDisk(

@@ -68,6 +68,15 @@ describe('after an undo that reached no store', () => {
     expect([...script.world.limits]).toEqual(['unconnected hosts']);
   });
 
+  test('a member that was left behind and is cut off finds the next recovery through its database and the store', () => {
+    const script = leaveN2Behind();
+    script.suffer('n1', 'toggles the store');
+    script.recover('n1', OWN_DATA, ({ journal }) => journal?.state === 'running' && journal.done.includes('start-etcd'));
+    script.suffer('n2', 'changes sides');
+    expect(script.recover('n2', OWN_DATA)).toContain('the recovery on n1 has claimed');
+    expect(script.writable()).toEqual(['n1']);
+  });
+
   test('a member that was left behind gives way to the claim of the next recovery', () => {
     const script = leaveN2Behind();
     script.recover('n1', OWN_DATA, ({ claim }) => claim !== undefined);
@@ -289,8 +298,8 @@ describe('an undo that returns to a recovered cluster which the store has missed
     expect(undoBesideRival({ wasStopped: false }).writable()).toEqual(['n2']);
   });
 
-  test('meets a limit if no member has shown those records', () => {
-    expect([...undoBesideRival({ wasStopped: true }).world.limits]).toEqual(['unconnected hosts']);
+  test('finds its rival through the records in the database, if no member has shown them', () => {
+    expect(undoBesideRival({ wasStopped: true }).writable()).toEqual(['n2']);
   });
 });
 

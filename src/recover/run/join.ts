@@ -3,6 +3,7 @@ import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { Step } from '../../step.ts';
 import { hasApiServer } from '../decide/order.ts';
 import type { JoinDecision } from '../decide/types.ts';
+import { recoveriesLeadingTo } from '../decide/undo.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
 import { checkJoin, type JoinCheck, joinSteps, readJoinLoss } from '../join.ts';
@@ -34,7 +35,9 @@ export async function prepareJoin(host: HostRun, { endpoint, start, succession }
   const unfinished = start === 'new' ? undefined : last;
   const member = unfinished?.member ?? host.member;
   const newRun = async (): Promise<JoinJournal> => {
-    const earlier = [...(situation ?? recorded).successions, ...(last === undefined ? [] : withdrawnOf(last))];
+    // After a take-back, the old data was not read again.
+    const origins = recoveriesLeadingTo(member.identity?.clusterId, unfinished?.earlier ?? []);
+    const earlier = [...(situation ?? recorded).successions, ...origins, ...(last === undefined ? [] : withdrawnOf(last))];
     return { ...(await newJournal(member, earlier, context.now())), mode: 'join', joining: { host: joinHost, endpoint } };
   };
   const planned = unfinished?.mode === 'join' ? unfinished : await newRun();

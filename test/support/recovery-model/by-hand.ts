@@ -50,7 +50,8 @@ export class ManualOperator {
   #restoreSeparately(hosts: readonly Host[]): boolean {
     const backup = this.#world.pick(this.#world.store.backups);
     if (backup === undefined) return false;
-    for (const host of hosts) startOn(this.#world, host, { ...this.#alone(host, backup), clusterId: DEFAULT_CLUSTER_ID, index: 1 });
+    for (const host of hosts)
+      startOn(this.#world, host, { ...this.#alone(host, backup), clusterId: DEFAULT_CLUSTER_ID, index: 1, records: [] });
     return true;
   }
 
@@ -70,7 +71,7 @@ export class ManualOperator {
     const backup = world.pick(world.store.backups);
     if (backup === undefined || hosts.some(({ reachesStore }) => !reachesStore)) return false;
     const members = hosts.map(({ name }) => ({ name, learner: false }));
-    const restored = { ...backup, clusterId: `e${world.next()}`, history: world.next(), index: 1, members };
+    const restored = { ...backup, clusterId: `e${world.next()}`, history: world.next(), index: 1, members, records: [] };
     for (const host of hosts) {
       host.isStopped = true;
       showAccount(world, backup, [...onDisk(host), ...inStore(world, true)]);

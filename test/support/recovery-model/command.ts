@@ -8,7 +8,7 @@ import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
 import { hasStoppedHost, mayBeInUse, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
 import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecision } from '../../../src/recover/decide/types.ts';
-import { givenUpByUndo } from '../../../src/recover/decide/undo.ts';
+import { givenUpByUndo, recoveriesLeadingTo } from '../../../src/recover/decide/undo.ts';
 import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn, withPeersIdentified } from './facts.ts';
 import { atAddress, declaredLost, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
@@ -171,6 +171,7 @@ function* execute(
       showAccount(world, plan.succession && world.host(joinHostOf(facts.command)).data, onDisks(host, last!.old));
       last!.state = 'undoing';
       yield* perform(run, last!, takeBackOrder(shape(last!), last!));
+      earlier.push(...recoveriesLeadingTo(last!.old?.clusterId, last!.earlier));
     }
     const joining = { host: joinHostOf(facts.command), endpoint: plan.endpoint };
     const journal: ModelJournal =

@@ -75,13 +75,15 @@ function findDisplacing(world: World, viewer: Host, successions: readonly Succes
 export function readSituation(
   world: World,
   viewer: Host,
-  recorded: Recorded,
+  given: Recorded,
   catalog: ModelCatalog<Data>,
   newest: Data | undefined,
 ): SituationFacts {
   const { data } = viewer;
   const backup = catalog.accepted();
   const responding = world.hosts.filter((host) => responds(viewer, host)).toSorted((a, b) => b.data!.index - a.data!.index);
+  const isServed = responding.some((host) => host.data!.clusterId === data?.clusterId);
+  const recorded = data === undefined || isServed ? given : { ...given, successions: [...given.successions, ...data.records] };
   const successions = mergeSuccessions([...recorded.successions, ...responding.flatMap((host) => host.data!.records)]);
   const running = responding.find((host) =>
     data === undefined ? supersededBy(successions, host.data!.clusterId) === undefined : host.data!.clusterId === data.clusterId,

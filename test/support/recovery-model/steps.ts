@@ -86,7 +86,7 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     const clusterId = (journal.successor ??= `${(world.random.below(15) + 1).toString(16)}a${world.next()}`);
     yield;
     const members = [{ name: host.name, learner: false }];
-    if (host.data?.clusterId !== clusterId) replaceData(host, { ...journal.source, clusterId, index: 1, members });
+    if (host.data?.clusterId !== clusterId) replaceData(host, { ...journal.source, clusterId, index: 1, members, records: [] });
   } else if (name === 'check') {
     host.isPrivate = true;
     yield;
@@ -123,7 +123,8 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
     voters: members.length,
   }));
   journal.successions = [...journal.successions, ...added];
-  host.data!.records = mergeSuccessions([...host.data!.records, ...journal.earlier, ...journal.successions]);
+  const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
+  host.data!.records = successionsAround(records, journal.successor!);
 }
 
 function gateOf(journal: ModelRebuild, awaited: readonly string[], stored: Recorded, { world, host }: Run) {
@@ -215,8 +216,8 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
       (claim) => claim.successor === id && claim.predecessors.some((each) => superseded.includes(each)),
     );
     // After a manual restore, a successor may be that of a cluster with another ID.
-    if ((isSeen && (isRelated || !world.isManual)) || (reachedStore && other.reachedStore && isRelated))
-      world.fail(`${host.name} starts a successor, although it can see ${id}`);
+    const isStored = reachedStore && other.reachedStore;
+    if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
     world.note(`nothing connects ${host.name} with ${id}`);
     world.endGuarantee('unconnected hosts');
   }
@@ -288,13 +289,9 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
     there !== undefined && reaches(host, there) && (isPublic(there) || there.isPrivate) ? there.data!.clusterId : undefined;
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer });
   if (refusal !== undefined) throw refusal;
-  // A stored claim shows a rival only if records relate it to the old cluster.
-  const related = successionsAround([...observed.successions, ...journal.earlier], journal.old.clusterId);
-  const family = [journal.old.clusterId, ...related.flatMap(({ predecessor, successor }) => [predecessor, successor])];
-  const claims = recorded.claims.filter(({ predecessors }) => world.isManual || predecessors.some((id) => family.includes(id)));
   for (const [id, other] of world.successors) {
     const isKnown = observed.running.some(({ clusterId }) => clusterId === id) || journal.successor === id || other.host === there;
-    if (other.isEnded || isKnown || claims.some(({ successor }) => successor === id)) continue;
+    if (other.isEnded || isKnown || recorded.claims.some(({ successor }) => successor === id)) continue;
     world.note(`nothing connects ${host.name} with ${id}`);
     world.endGuarantee('unconnected hosts');
   }

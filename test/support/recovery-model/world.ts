@@ -19,6 +19,7 @@ export interface Data {
   /** The numbers of the acknowledged writes. */
   writes: readonly number[];
   members: readonly Seat[];
+  /** Only those that concern its cluster, because the product reads no others. */
   records: readonly Succession[];
 }
 
