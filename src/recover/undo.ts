@@ -12,10 +12,11 @@ import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { isSet, settingOf } from '../platform/settings.ts';
+import { clusterIdOf } from '../restore/build/identity.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
-import { findSecondQuorum } from './decide/gates.ts';
+import { findSecondQuorum, type OldStart } from './decide/gates.ts';
 import { isNamedIn, majorityOf, ownClusterOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
@@ -215,18 +216,36 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
   const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
   const listed = disk?.summary.members.map(listedFrom) ?? inJournal.map(listedOf);
-  const joined = endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }, ...(await readLeftMembers(journal, signal))];
+  const left = endpoint === undefined ? [] : await readLeftMembers(journal, signal);
+  const joined = endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }, ...left];
   const probe = new AddressProbe(member, context);
   const [cluster] = await Promise.all([probe.describe(member.identity?.clusterId, listed), probe.probeMembers(joined)]);
   const there = cluster.members.find(({ state, clientUrls }) => state === 'listens' && clientUrls.includes(endpoint ?? ''));
   const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));
+  const firstMember = await probeFirstMember(journal, left, probe, signal);
   // The stores may have missed the recovery that built the old cluster, which relates it to its rivals.
   const origins = recoveriesLeadingTo(cluster.clusterId, journal.earlier);
   const successions = [...recorded.successions, ...origins, ...withdrawnOf(journal)];
   const observed = await probe.observe([cluster], [], { ...recorded, successions });
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
-  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, isForced });
+  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, firstMember, isForced });
   if (refusal !== undefined) throw refusal;
+}
+
+/** A recovered cluster starts with one member, and etcd derives the cluster ID from the ID of that member. */
+async function probeFirstMember(
+  { member, successor }: SavedJournal,
+  left: readonly ListedMember[],
+  probe: AddressProbe,
+  signal: AbortSignal,
+): Promise<OldStart['firstMember']> {
+  const built = left.filter((each) => hex(clusterIdOf([each])) === successor);
+  const {
+    members: [first],
+  } = await probe.describe(successor, built);
+  const clientUrl = first?.clientUrls[0];
+  if (first === undefined || clientUrl === undefined) return undefined;
+  return { clientUrl, peer: first.state === 'listens' ? await fetchPeerClusterId(first, member, signal) : undefined };
 }
 
 /** Returns the members of the cluster that this host has left. The old data may not list their hosts. */

@@ -60,17 +60,20 @@ export function findReturnedQuorum({ reads }: Observation, run: PastRebuild): Re
   );
 }
 
-interface OldStart {
+export interface OldStart {
   /** The values of `--lost`. */
   readonly lost: readonly string[];
   /** The cluster ID that the peer port of the host after `--join` reports. */
   readonly joinedPeer: string | undefined;
+  /** The member that the recovery has built, if the cluster that this host has left lists it. `peer` is like `joinedPeer`. */
+  readonly firstMember?: { readonly clientUrl: string; readonly peer: string | undefined } | undefined;
   /** The settings that were put back have `--force-new-cluster`. */
   readonly isForced?: boolean;
 }
 
 /** The old member must not start if the old cluster could then get a quorum beside a successor. */
-export function findSecondQuorum(observed: Observation, run: PastRun, { lost, joinedPeer, isForced }: OldStart): Refusal | undefined {
+export function findSecondQuorum(observed: Observation, run: PastRun, start: OldStart): Refusal | undefined {
+  const { lost, isForced } = start;
   if (isForced === true && ownClusterOf(observed).members.length > 1)
     return secondQuorumRefusal('remove force-new-cluster from its settings, then run the same command again');
   if (!couldRegainQuorum(observed, lost)) return undefined;
@@ -87,7 +90,7 @@ export function findSecondQuorum(observed: Observation, run: PastRun, { lost, jo
     return secondQuorumRefusal(`${undoOrJoinHint(rival.host)}${ifLost}`);
   }
 
-  const recovering = run.mode === 'join' ? findRecoveringEndpoint(observed, run, { lost, joinedPeer }) : undefined;
+  const recovering = run.mode === 'join' ? findRecoveringEndpoint(observed, run, start) : undefined;
   if (recovering === undefined) return undefined;
   const joined = hostOf(recovering);
   return secondQuorumRefusal(
@@ -130,18 +133,18 @@ function isOverruled(observed: Observation, successor: string): boolean {
   return supersededBy(observed.successions, successor) === ownClusterOf(observed).clusterId;
 }
 
-/** The host after `--join` may only have joined too. The claim names the host of the recovery, which leaves last. */
+/** The host after `--join` may only have joined too. The host of the recovery leaves last, so it has to be checked as well. */
 function findRecoveringEndpoint(observed: Observation, { joining, successor }: PastJoin, start: OldStart): string | undefined {
   if (successor !== undefined && isOverruled(observed, successor)) return undefined;
   if (mayRecoverAt(joining.endpoint, observed, start)) return joining.endpoint;
 
-  const claim = observed.claims.find((each) => each.successor === successor);
-  if (claim === undefined || hostOf(claim.clientUrl) === hostOf(joining.endpoint)) return undefined;
-  if (supersededBy(observed.successions, claim.successor) !== undefined) return undefined;
-  const isThisHost = ownClusterOf(observed).members.some(
-    ({ state, clientUrls }) => state === 'self' && clientUrls.includes(claim.clientUrl),
-  );
-  return !isThisHost && mayRecoverAt(claim.clientUrl, observed, { lost: start.lost, joinedPeer: undefined }) ? claim.clientUrl : undefined;
+  if (successor === undefined || supersededBy(observed.successions, successor) !== undefined) return undefined;
+  const { lost, firstMember } = start;
+  const origin = firstMember ?? observed.claims.find((each) => each.successor === successor);
+  if (origin === undefined || hostOf(origin.clientUrl) === hostOf(joining.endpoint)) return undefined;
+  const { clientUrl } = origin;
+  const isThisHost = ownClusterOf(observed).members.some(({ state, clientUrls }) => state === 'self' && clientUrls.includes(clientUrl));
+  return !isThisHost && mayRecoverAt(clientUrl, observed, { lost, joinedPeer: firstMember?.peer }) ? clientUrl : undefined;
 }
 
 /** A refused connection is no evidence: a successor may be starting, or about to be restarted. */

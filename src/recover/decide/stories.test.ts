@@ -213,16 +213,18 @@ describe('the undo of a host that has joined through another one, which has left
     script.recover('n2', '--undo');
   }
 
-  test('waits for the host of the recovery while that is cut off', () => {
+  test.each(['with', 'without'])('waits for the host of the recovery while that is cut off, %s a store', (store) => {
     const script = new Script(3);
+    if (store === 'without') script.suffer('n3', 'toggles the store');
     joinThroughN2(script);
     script.recover('n3', '--undo', ({ isHeld }) => isHeld);
     script.suffer('n1', 'changes sides');
     script.proceed('n3');
     expect(script.recover('n3', '--undo')).toContain('--undo` on n1');
     script.recover('n1', '--undo');
+    if (store === 'without') script.suffer('n1', 'reconnects all');
     script.recover('n3', '--undo');
-    expect(script.writable()).toEqual(['n2,n3']);
+    expect(script.writable()).toEqual([store === 'with' ? 'n2,n3' : 'n1,n2,n3']);
   });
 
   test('finds the new cluster without a store, on a host that the old data does not list', () => {

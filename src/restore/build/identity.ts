@@ -81,9 +81,14 @@ export function newCluster(initialCluster: InitialCluster, token: string): NewCl
   const members = [...initialCluster]
     .map(([name, peerUrls]): NewMember => ({ name, peerUrls, id: idOf([...peerUrls, token].join('')) }))
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  return { token, clusterId: clusterIdOf(members), members };
+}
+
+/** @param members those with which the cluster has started, sorted by ID */
+export function clusterIdOf(members: readonly Pick<NewMember, 'id'>[]): bigint {
   const ids = Buffer.alloc(8 * members.length);
   members.forEach(({ id }, index) => ids.writeBigUInt64BE(id, 8 * index));
-  return { token, clusterId: idOf(ids), members };
+  return idOf(ids);
 }
 
 function idOf(data: string | Buffer): bigint {

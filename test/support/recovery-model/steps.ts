@@ -85,7 +85,7 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
   else if (name === 'restore') {
     const clusterId = (journal.successor ??= `${(world.random.below(15) + 1).toString(16)}a${world.next()}`);
     yield;
-    const members = [{ name: host.name, learner: false }];
+    const members = [{ name: host.name, learner: false, isFirst: true as const }];
     if (host.data?.clusterId !== clusterId) replaceData(host, { ...journal.source, clusterId, index: 1, members, records: [] });
   } else if (name === 'check') {
     host.isPrivate = true;
@@ -285,9 +285,9 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
   const left = host.aside.findLast(({ clusterId }) => clusterId === journal.successor)?.members ?? [];
   const asked = there === undefined ? [] : [there, ...left].map(({ name }) => name);
   const observed = observe(world, host, [cluster], known, asked);
-  const joinedPeer =
-    there !== undefined && reaches(host, there) && (isPublic(there) || there.isPrivate) ? there.data!.clusterId : undefined;
-  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer });
+  const first = left.find(({ isFirst }) => isFirst);
+  const firstMember = first && { clientUrl: clientUrlOf(first.name), peer: peerClusterOf(host, world.host(first.name)) };
+  const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer: there && peerClusterOf(host, there), firstMember });
   if (refusal !== undefined) throw refusal;
   for (const [id, other] of world.successors) {
     const isKnown = observed.running.some(({ clusterId }) => clusterId === id) || journal.successor === id || other.host === there;
@@ -297,6 +297,10 @@ function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): 
   }
   if (journal.mode === 'rebuild' && journal.mayHaveServed === true) reviveCluster(world, journal, journal.old);
   start(host);
+}
+
+function peerClusterOf(viewer: Host, host: Host): string | undefined {
+  return reaches(viewer, host) && (isPublic(host) || host.isPrivate) ? host.data!.clusterId : undefined;
 }
 
 /** The store shows that the old cluster counts again only if the undo has reached it. */

@@ -8,6 +8,8 @@ import { CatalogCache } from './catalog.ts';
 export interface Seat {
   readonly name: string;
   readonly learner: boolean;
+  /** A recovery has built this member, so the cluster ID is derived from its ID. */
+  readonly isFirst?: true;
 }
 
 /** A data directory, or a backup. */
