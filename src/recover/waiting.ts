@@ -15,12 +15,12 @@ import { wait } from '../util/waiting.ts';
 import { serveClaim } from './claim-port.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
-import { type LateMember, possibleJoinersOf, withLateMembers } from './decide/late-members.ts';
 import { locationOf, othersOf, ownClusterOf } from './decide/members.ts';
 import { hasChangedHost, recordedIn } from './decide/progress.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
 import { serviceOf, startAndWait } from './host/service.ts';
 import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
+import { addLateMembers, addReportedMembers } from './late-members.ts';
 import { joinCommandOf } from './next-steps.ts';
 import { AddressProbe, type Recorded } from './old-cluster.ts';
 
@@ -86,6 +86,7 @@ export async function waitForOthers(
         hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
     context.progress({ step: 'stop-others', message: `waiting until ${names} ${plural(awaited.length, 'has', 'have')} stopped` });
+    awaited.push(...(await addReportedMembers(journal, probe)));
     return AGAIN;
   });
 }
@@ -97,7 +98,8 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   const service = serviceOf(member);
   let mayBeStarting = false;
   while (!(await service.isStarted(signal))) {
-    await addLateMembers(journal, context);
+    const late = await addLateMembers(journal, context);
+    if (late.length > 0) await waitForOthers(journal, { flags, running: late }, context);
     const gate = await claimCluster(journal, context);
     if (gate.action === 'refuse') throw gate;
     if (gate.action === 'go') {
@@ -115,18 +117,6 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   if (gate.action !== 'refuse' || gate.rule !== 'rival') return;
   await service.stop(signal);
   throw gate;
-}
-
-async function addLateMembers({ member: own, rebuild, earlier }: RebuildJournal, context: RecoverContext): Promise<void> {
-  const probe = new AddressProbe(own, context);
-  const found = await Promise.all(
-    possibleJoinersOf(rebuild.clusters, earlier).map(async (former): Promise<LateMember[]> => {
-      const clientUrls = probe.clientUrlsOf(former);
-      const response = await probe.responseAt(clientUrls);
-      return response === undefined ? [] : [{ clusterId: response.clusterId, member: { ...former, id: response.memberId, clientUrls } }];
-    }),
-  );
-  rebuild.clusters = withLateMembers(rebuild.clusters, found.flat());
 }
 
 type FinalGate = Exclude<Gate, { action: 'await-withdrawal' }>;

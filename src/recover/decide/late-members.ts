@@ -1,7 +1,7 @@
 /** A recovered cluster grows while its hosts join, also after the next recovery has listed its members. */
 import { type Succession, successionsAround } from '../../format/succession.ts';
-import { othersOf } from './members.ts';
-import type { OldCluster, OldMember } from './types.ts';
+import { isDeclared, isRunning, mustBeDeclared, othersOf } from './members.ts';
+import type { ConfirmedRebuild, OldCluster, OldMember } from './types.ts';
 
 export interface LateMember {
   /** The cluster that responds at its address. */
@@ -28,4 +28,26 @@ export function withLateMembers(clusters: readonly OldCluster[], found: readonly
     const late = found.filter((each) => each.clusterId === clusterId && members.every(({ id }) => id !== each.member.id));
     return { clusterId, members: [...members, ...late.map(({ member }): OldMember => ({ ...member, state: 'responds' }))] };
   });
+}
+
+type Identity = Pick<OldMember, 'id' | 'peerUrls'>;
+
+function isListedIn(clusters: readonly OldCluster[], { id, peerUrls }: Identity): boolean {
+  return clusters.some(({ members }) => members.some((each) => each.id === id || each.peerUrls.some((url) => peerUrls.includes(url))));
+}
+
+/** Whether this member list adds hosts to the known ones. A list without a known member is that of a separate cluster. */
+export function addsHosts(list: readonly Identity[], clusters: readonly OldCluster[]): boolean {
+  const known = list.filter((member) => isListedIn(clusters, member));
+  return known.length > 0 && known.length < list.length;
+}
+
+/**
+ * Applies the rules of the confirmation to a member list that has turned up since.
+ * @returns the names of the members that run, and of the unreachable ones if those could form a quorum
+ */
+export function membersToAwaitIn(list: OldCluster, { clusters, running, lost, survivors = [] }: ConfirmedRebuild): string[] {
+  const started = list.members.filter((member) => isRunning(member) && !isListedIn(clusters, member));
+  const undeclared = mustBeDeclared([list], [...running, ...survivors]).filter((member) => !isDeclared(member, lost));
+  return [...started, ...undeclared].map(({ name }) => name);
 }

@@ -205,6 +205,45 @@ test.each(['n1', 'n4'])('a recovery on %s waits for the hosts that have joined s
   expect(script.writable()).toEqual([name]);
 });
 
+describe('hosts that join after the confirmation, and are then cut off,', () => {
+  function joinLate(recovering: string): Script {
+    const script = new Script(4);
+    script.suffer('n4', 'loses its disk');
+    script.suffer('n3', 'stops etcd');
+    recoverOnN1(script, ['n2']);
+    script.recover('n2', '--undo');
+    script.recover(recovering, '--latest', () => true);
+    for (const late of ['n2', 'n3']) script.recover(late, '--join n1');
+    for (const late of ['n2', 'n3']) script.suffer(late, 'changes sides');
+    return script;
+  }
+
+  test('are found in the old data, and have to be declared lost', () => {
+    const script = joinLate('n1');
+    script.proceed('n1');
+    script.suffer('n1', 'kills recover');
+    expect(script.recover('n1', '--latest')).toContain('add --lost n2,n3');
+    expect(script.writable()).toEqual(['n2,n3']);
+    script.recover('n1', '--latest --lost n2,n3');
+    expect(script.writable()).toEqual(['n1']);
+  });
+
+  test('are found through a member for which the recovery waits', () => {
+    const script = joinLate('n4');
+    script.proceed('n4');
+    script.recover('n1', '--join n4');
+    script.proceed('n4');
+    expect(script.writable()).toEqual(['n2,n3']);
+  });
+
+  test('are a limit if that member has stopped before it is asked', () => {
+    const script = joinLate('n4');
+    script.recover('n1', '--join n4');
+    script.proceed('n4');
+    expect([...script.world.limits]).toEqual(['unseen members']);
+  });
+});
+
 describe('the undo of a host that has joined through another one, which has left since,', () => {
   function joinThroughN2(script: Script): void {
     script.suffer('n3', 'stops etcd');

@@ -9,7 +9,7 @@ import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
 import { checkLosses, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
-import { type Data, type Host, isPublic, World } from './world.ts';
+import { type Data, hasMajority, type Host, isPublic, World } from './world.ts';
 
 const MOVES = 400;
 const ADVICE_ROUNDS = 400;
@@ -282,7 +282,7 @@ export class Story {
     const { world } = this;
     const quorums = world.quorums();
     for (const group of quorums) world.commit(group);
-    if (quorums.length > 1) this.#checkWritable(quorums.map(([first]) => first!.data!.clusterId));
+    if (quorums.length > 1) this.#checkWritable(quorums);
     const present: Data[] = [];
     for (const { data, aside } of world.hosts) {
       if (data !== undefined) present.push(data);
@@ -292,9 +292,13 @@ export class Story {
     this.#disks = present;
   }
 
-  #checkWritable(clusterIds: readonly string[]): void {
+  #checkWritable(quorums: readonly Host[][]): void {
     const { world } = this;
     if (!world.isCovered || world.isManual) return;
+    const clusterIds = quorums.map(([first]) => first!.data!.clusterId);
+    const unseen = clusterIds.flatMap((id) => world.unseenBy.get(id) ?? []);
+    const withoutUnseen = quorums.map((group) => group.filter(({ data }) => !unseen.includes(data!)));
+    if (withoutUnseen.filter((group) => group.length > 0 && hasMajority(group)).length < 2) return world.endGuarantee('unseen members');
     const [other, ...more] = clusterIds.filter((id) => !world.unawareOfUndo.has(id));
     if (other !== 'c0' || more.length > 0 || clusterIds.length > 2) world.fail(`two writable clusters: ${clusterIds.join(' and ')}`);
     world.endGuarantee('unconnected hosts');

@@ -4,14 +4,14 @@ import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession, successionsAround } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
-import { possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
-import { othersOf } from '../../../src/recover/decide/members.ts';
+import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
 import { recoveriesLeadingTo } from '../../../src/recover/decide/undo.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
+import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
 import { onDisks, showAccount } from './screens.ts';
 import {
   clientUrlOf,
@@ -105,9 +105,9 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
 
 function record(journal: ModelRebuild, { world, host }: Run): void {
   const { clusters, lost } = journal.rebuild;
-  const missing = clusters.filter(
-    ({ clusterId }) => clusterId && journal.successions.every(({ predecessor }) => predecessor !== clusterId),
-  );
+  const ids = new Set(clusters.map(({ clusterId }) => clusterId));
+  const merged = Array.from(ids, (clusterId) => ({ clusterId, members: allMembersOf(clusters, clusterId) }));
+  const missing = merged.filter(({ clusterId }) => clusterId && journal.successions.every(({ predecessor }) => predecessor !== clusterId));
   const added = missing.map(({ clusterId, members }): Succession => ({
     schema: 1,
     id: String(world.next()).padStart(8, '0'),
@@ -134,6 +134,7 @@ function gateOf(journal: ModelRebuild, awaited: readonly string[], stored: Recor
 
 function* waitForOthers(journal: ModelRebuild, running: readonly string[], run: Run): Work {
   let awaited = running.filter((name) => !journal.rebuild.lost.includes(name));
+  const printed = new Set<string>();
   for (let polls = 0; polls < MAX_POLLS; polls++) {
     const gate = gateOf(journal, awaited, NOTHING_RECORDED, run);
     if (gate.action === 'go') return;
@@ -143,7 +144,11 @@ function* waitForOthers(journal: ModelRebuild, running: readonly string[], run: 
     }
     awaited = gate.members.map(({ name }) => name);
     journal.rebuild.running = [...new Set([...journal.rebuild.running, ...awaited])];
-    if (polls === 0) for (const name of awaited) run.print(`run \`etcd-warden recover --join ${run.host.name}\` on ${name}`);
+    for (const name of awaited) {
+      if (!printed.has(name)) run.print(`run \`etcd-warden recover --join ${run.host.name}\` on ${name}`);
+      printed.add(name);
+    }
+    awaited.push(...addReportedMembers(journal, run));
     yield;
   }
   throw new WardenError('timeout', 'they did not stop', { hint: `add --lost ${awaited.join(',')}, or run the same command again` });
@@ -167,7 +172,9 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     return claim;
   };
   for (;;) {
-    addLateMembers(journal, run);
+    const late = addLateMembers(journal, run);
+    if (late.length > 0) yield* waitForOthers(journal, late, run);
+    const unseen = unseenMembersOf(journal, run);
     host.claim = publish({});
     let reachedStore = run.hasStore && host.reachesStore;
     yield;
@@ -182,6 +189,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     }
     if (gate.action === 'go') {
       checkRivals(journal, reachedStore, run);
+      world.unseenBy.set(journal.successor!, unseen);
       journal.mayHaveServed = true;
       yield;
       host.claim = undefined;
@@ -193,13 +201,6 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     const names = gate.members.map(({ name }) => name);
     yield* waitForOthers(journal, names, run);
   }
-}
-
-function addLateMembers({ rebuild, earlier }: ModelRebuild, { world, host }: Run): void {
-  const found = possibleJoinersOf(rebuild.clusters, earlier)
-    .filter(({ name }) => responds(host, world.host(name)))
-    .map((member) => ({ clusterId: world.host(member.name).data!.clusterId, member }));
-  rebuild.clusters = withLateMembers(rebuild.clusters, found);
 }
 
 /** Judges a start by what the model knows, without the product's rules. */

@@ -31,7 +31,13 @@ interface Kept {
   readonly earlier: readonly Succession[];
 }
 
-export type ModelRebuild = PastRebuild & Kept & { readonly source: Data; successions: readonly Succession[] };
+export interface ModelRebuild extends PastRebuild, Kept {
+  readonly source: Data;
+  successions: readonly Succession[];
+  /** What the member lists have shown since the confirmation. */
+  seen?: readonly Seat[];
+}
+
 export type ModelJournal = ModelRebuild | (PastJoin & Kept);
 
 export interface Host {
@@ -67,7 +73,7 @@ export interface Successor {
   isUndone?: boolean;
 }
 
-export type Limit = 'false declaration' | 'unconnected hosts' | 'destroyed writes';
+export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes';
 
 export class World {
   readonly random: Random;
@@ -92,6 +98,8 @@ export class World {
   readonly undone = new Set<string | undefined>();
   /** The successors of such a recovery, if neither the store nor a member showed its undo. */
   readonly unawareOfUndo = new Set<string>();
+  /** By successor: the data of the old members that nothing could show to its recovery. */
+  readonly unseenBy = new Map<string, readonly Data[]>();
   /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
   isCovered = true;
   readonly trace: string[] = [];
@@ -204,7 +212,7 @@ function arePeers(one: Host, other: Host): boolean {
   return one.side === other.side && one.data!.clusterId === other.data!.clusterId && one.data!.history === other.data!.history;
 }
 
-function hasMajority(group: readonly Host[]): boolean {
+export function hasMajority(group: readonly Host[]): boolean {
   let lead = 0;
   for (const { name, learner } of group[0]!.data!.members) if (!learner) lead += group.some((host) => host.name === name) ? 1 : -1;
   return lead > 0;

@@ -1,0 +1,50 @@
+/** How a modelled rebuild finds the members that have joined its old cluster since the confirmation. */
+import { addsHosts, membersToAwaitIn, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
+import { othersOf } from '../../../src/recover/decide/members.ts';
+import { describe, responds } from './facts.ts';
+import { type Data, type Host, type ModelRebuild, reaches, type World } from './world.ts';
+
+interface Place {
+  readonly world: World;
+  readonly host: Host;
+}
+
+export function addLateMembers(journal: ModelRebuild, { world, host }: Place): string[] {
+  const { rebuild, earlier, old } = journal;
+  const listed = addMemberList(journal, old, { world, host });
+  const found = possibleJoinersOf(rebuild.clusters, earlier)
+    .filter(({ name }) => responds(host, world.host(name)))
+    .map((member) => ({ clusterId: world.host(member.name).data!.clusterId, member }));
+  const known = othersOf(rebuild.clusters);
+  rebuild.clusters = withLateMembers(rebuild.clusters, found);
+  return [...listed, ...othersOf(rebuild.clusters).flatMap((other) => (known.includes(other) ? [] : other.name))];
+}
+
+export function addReportedMembers(journal: ModelRebuild, { world, host }: Place): string[] {
+  const asked = world.hosts.filter((each) => responds(host, each) && (each === host || isListed(journal, each)));
+  return asked.flatMap(({ data }) => addMemberList(journal, data, { world, host }));
+}
+
+function isListed({ rebuild }: ModelRebuild, { name }: Pick<Host, 'name'>): boolean {
+  return rebuild.clusters.some(({ members }) => members.some((member) => member.name === name));
+}
+
+function addMemberList(journal: ModelRebuild, data: Data | undefined, { world, host }: Place): string[] {
+  const { rebuild } = journal;
+  if (data === undefined || data.clusterId !== rebuild.clusters[0]!.clusterId) return [];
+  if (data.members.every((seat) => isListed(journal, seat))) return [];
+  journal.seen = [...new Set([...(journal.seen ?? []), ...data.members])];
+  const list = describe(world, host, data.clusterId, data.members);
+  const names = addsHosts(list.members, rebuild.clusters) ? membersToAwaitIn(list, rebuild) : [];
+  if (names.length > 0) rebuild.clusters = [...rebuild.clusters, list];
+  return names;
+}
+
+/** Returns the data of the old members that this host cannot reach, and that no member list in its reach has named. */
+export function unseenMembersOf(journal: ModelRebuild, { world, host }: Place): Data[] {
+  const { rebuild, seen = [] } = journal;
+  const unseen = world.hosts.filter(
+    (each) => !reaches(host, each) && !isListed(journal, each) && seen.every(({ name }) => name !== each.name),
+  );
+  return unseen.flatMap(({ data }) => data ?? []).filter((data) => rebuild.clusters.some(({ clusterId }) => clusterId === data.clusterId));
+}
